@@ -2,7 +2,7 @@
 //!
 //! Clients enable behavior based on these features, so a feature is listed only if all of that behavior works. Kafka's
 //! features have a single fixed level, because no other release in the cluster needs a lower one. Only Ottla's own
-//! metadata version changes, when an upgrade is finalized, and `share.version` with it.
+//! metadata version changes, when an upgrade is finalized, and `metadata.version` and `share.version` with it.
 
 use std::ops::RangeInclusive;
 
@@ -11,12 +11,15 @@ use state::cluster::MetadataVersion;
 /// The feature whose level is the cluster's [`MetadataVersion`].
 pub(crate) use client::health::METADATA_VERSION_FEATURE as OTTLA_METADATA_VERSION;
 pub(crate) const KAFKA_METADATA_VERSION: &str = "metadata.version";
-/// The `metadata.version` level of Apache Kafka 4.3.
-pub(crate) const KAFKA_METADATA_LEVEL: i16 = 30;
+/// The `metadata.version` levels of Apache Kafka 4.3 and 4.4. A cluster has the first until it reaches
+/// [`KAFKA_4_4_VERSION`], and then the last. An upgrade to any of them finalizes.
+pub(crate) const KAFKA_METADATA_LEVELS: RangeInclusive<i16> = 30..=33;
+/// The metadata version from which every node supports address ranges in ACLs and unregistering controllers.
+pub(crate) const KAFKA_4_4_VERSION: MetadataVersion = MetadataVersion::V3;
 pub(crate) const SHARE_VERSION: &str = "share.version";
 /// The metadata version from which every broker can coordinate share groups.
 pub(crate) const SHARE_GROUPS_VERSION: MetadataVersion = MetadataVersion::V3;
-/// The other features that `kafka-features upgrade --release-version 4.3` sets to level 1.
+/// The other features that `kafka-features upgrade --release-version` enables.
 pub(crate) const OTHER_RELEASE_FEATURES: [&str; 3] =
     ["eligible.leader.replicas.version", SHARE_VERSION, "streams.version"];
 
@@ -30,13 +33,15 @@ pub(crate) struct Feature {
 
 /// All features of a cluster with the metadata version `finalized`, sorted by name.
 pub(crate) fn features(finalized: MetadataVersion) -> Vec<Feature> {
+    let (first_level, last_level) = KAFKA_METADATA_LEVELS.into_inner();
+    let kafka_level = if finalized >= KAFKA_4_4_VERSION { last_level } else { first_level };
     vec![
         // The consumer group protocol (KIP-848).
         Feature { name: "group.version", levels: 0..=1, level: 1 },
         // AddRaftVoter and RemoveRaftVoter (KIP-853).
         Feature { name: "kraft.version", levels: 0..=1, level: 1 },
         // Tools and web consoles do not recognize a cluster without this feature.
-        Feature { name: KAFKA_METADATA_VERSION, levels: 7..=KAFKA_METADATA_LEVEL, level: KAFKA_METADATA_LEVEL },
+        Feature { name: KAFKA_METADATA_VERSION, levels: 7..=last_level, level: kafka_level },
         Feature {
             name: OTTLA_METADATA_VERSION,
             levels: 1..=MetadataVersion::LATEST.0.cast_signed(),

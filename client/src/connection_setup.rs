@@ -148,6 +148,7 @@ impl<'a> ConnectionSetup<'a> {
         let request = ApiVersionsRequest {
             client_software_name: "ottla".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
+            ..Default::default()
         };
         let response = match self.round_trip(&request, API_VERSIONS_VERSION).await {
             Ok(response) if response.error_code != ErrorCode::UNSUPPORTED_VERSION => response,

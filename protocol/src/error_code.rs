@@ -21,7 +21,7 @@ macro_rules! error_codes {
             /// Every known code, ascending.
             pub const ALL: &'static [ErrorCode] = &[$(ErrorCode($code)),*];
 
-            /// Returns Kafka's name for the code, or `None` for a number that no release up to 4.3 uses.
+            /// Returns Kafka's name for the code, or `None` for a number that no release up to 4.4 uses.
             pub fn name(self) -> Option<&'static str> {
                 match self.0 {
                     $($code => Some(stringify!($name)),)*
@@ -280,7 +280,7 @@ error_codes! {
     122 SHARE_SESSION_NOT_FOUND retriable ShareSessionNotFoundException "The share session was not found.";
     123 INVALID_SHARE_SESSION_EPOCH retriable InvalidShareSessionEpochException "The share session epoch is invalid.";
     124 FENCED_STATE_EPOCH fatal FencedStateEpochException
-        "The share coordinator rejected the request because the share-group state epoch did not match.";
+        "The coordinator rejected the request because the state epoch did not match.";
     125 INVALID_VOTER_KEY fatal InvalidVoterKeyException "The voter key doesn't match the receiving replica's key.";
     126 DUPLICATE_VOTER fatal DuplicateVoterException "The voter is already part of the set of voters.";
     127 VOTER_NOT_FOUND fatal VoterNotFoundException "The voter is not part of the set of voters.";
@@ -293,6 +293,12 @@ error_codes! {
     132 STREAMS_TOPOLOGY_FENCED fatal StreamsTopologyFencedException "The supplied topology epoch is outdated.";
     133 SHARE_SESSION_LIMIT_REACHED retriable ShareSessionLimitReachedException
         "The limit of share sessions has been reached.";
+    134 GROUP_DELETION_FAILED fatal GroupDeletionFailedException
+        "DeleteGroups could not complete; see the error message on the per-group result for details.";
+    135 STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED fatal StreamsTopologyDescriptionUpdateFailedException
+        "The broker could not process the topology description update; see the error message for details.";
+    136 CONTROLLER_ID_NOT_REGISTERED fatal ControllerIdNotRegisteredException
+        "The given controller ID was not registered.";
 }
 
 impl ErrorCode {

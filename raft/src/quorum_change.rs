@@ -26,6 +26,8 @@ pub enum QuorumChange {
     },
     /// Unregisters a fenced broker. Its node also leaves the quorum, unless it now runs as a controller only.
     UnregisterBroker(i32),
+    /// Removes a controller that is not a voter (KIP-1312). A node that is also a broker stays in the cluster.
+    UnregisterController(i32),
     /// Allocates an ID for a node that is about to join.
     AllocateNodeId,
 }

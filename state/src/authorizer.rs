@@ -10,6 +10,7 @@ use std::ops::{BitOr, BitOrAssign};
 
 use crate::acl::{Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, WILDCARD_PRINCIPAL};
 use crate::cluster::AclBinding;
+use crate::host_range::HostRange;
 use crate::string_table::StringTable;
 
 const RESOURCE_TYPE_COUNT: usize = ResourceType::ALL.len();
@@ -64,20 +65,14 @@ fn implied_operations(operation: Operation) -> u16 {
     }
 }
 
-/// Parses an ACL's host as an IP address. Host names and ranges are not supported and match no client.
-fn parse_host(host: &str) -> Option<IpAddr> {
-    // Strip the `%interface` suffix that Java appends to scoped addresses.
-    let text = host.split('%').next().unwrap_or(host);
-    text.parse().ok().map(|address: IpAddr| address.to_canonical())
-}
-
 impl AclBinding {
     /// Whether this ACL allows or denies `operation` on `resource` from `host`, ignoring the principal.
     pub fn matches_action(&self, host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
         let OperationBits { allowed, denied } = OperationBits::of(self);
         (allowed | denied) & operation.bit() != 0
             && self.matches_resource(resource)
-            && (self.host == WILDCARD || parse_host(&self.host) == Some(host.to_canonical()))
+            && (self.host == WILDCARD
+                || HostRange::parse(&self.host).is_some_and(|range| range.contains(host.to_canonical())))
     }
 
     /// Whether this ACL applies to `principal`.
@@ -90,22 +85,30 @@ impl AclBinding {
 #[derive(Debug, Default)]
 struct HostPermissions {
     any_host: OperationBits,
-    /// Sorted by address.
-    hosts: Box<[(IpAddr, OperationBits)]>,
+    /// Sorted, so that the ranges of one prefix length are adjacent.
+    hosts: Box<[(HostRange, OperationBits)]>,
 }
 
 impl HostPermissions {
     #[inline]
     fn for_host(&self, host: IpAddr) -> OperationBits {
-        match self.hosts.binary_search_by_key(&host, |(address, _)| *address) {
-            Ok(found) => self.any_host | self.hosts[found].1,
-            Err(_) => self.any_host,
+        let (mut bits, mut rest) = (self.any_host, &*self.hosts);
+        while let Some(prefix_bits) = rest.first().map(|(range, _)| range.prefix_bits()) {
+            let (same_length, longer) =
+                rest.split_at(rest.partition_point(|(range, _)| range.prefix_bits() == prefix_bits));
+            if let Some(wanted) = HostRange::around(host, prefix_bits)
+                && let Ok(found) = same_length.binary_search_by_key(&wanted, |(range, _)| *range)
+            {
+                bits |= same_length[found].1;
+            }
+            rest = longer;
         }
+        bits
     }
 }
 
 /// ACLs by pattern and host while the index is being built. A `None` host is the wildcard.
-type PendingAcls<'a> = BTreeMap<(PatternType, &'a str), BTreeMap<Option<IpAddr>, OperationBits>>;
+type PendingAcls<'a> = BTreeMap<(PatternType, &'a str), BTreeMap<Option<HostRange>, OperationBits>>;
 type PendingAclsByType<'a> = [PendingAcls<'a>; RESOURCE_TYPE_COUNT];
 
 /// One principal's ACLs for one resource type.
@@ -174,7 +177,7 @@ impl AclIndex {
     fn from_acls(acls: &[&AclBinding]) -> AclIndex {
         let mut pending_by_type = PendingAclsByType::default();
         for acl in acls {
-            let host = if acl.host == WILDCARD { None } else { parse_host(&acl.host) };
+            let host = if acl.host == WILDCARD { None } else { HostRange::parse(&acl.host) };
             if host.is_some() || acl.host == WILDCARD {
                 let hosts = pending_by_type[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
                 *hosts.entry(host).or_default() |= OperationBits::of(acl);

@@ -9,6 +9,7 @@ pub mod authorizer;
 pub mod cluster;
 pub mod coordinator_trait;
 pub mod group;
+pub mod host_range;
 pub mod liveness;
 pub mod replica;
 pub mod share;

@@ -17,7 +17,17 @@ use state::cluster::{
 /// that contains `c`.
 const LETTERS: [&str; 3] = ["a", "b", "c"];
 const PRINCIPALS: [&str; 4] = ["User:a", "User:b", "Group:a", "User:*"];
-const HOSTS: [&str; 5] = ["*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::ffff:10.0.0.2", "localhost"];
+/// ACL hosts, each with the client addresses that it matches.
+const HOSTS: [(&str, &[&str]); 8] = [
+    ("*", &CLIENT_HOSTS),
+    ("10.0.0.1", &["10.0.0.1"]),
+    ("0:0:0:0:0:0:0:1", &["::1"]),
+    ("::ffff:10.0.0.2", &["10.0.0.2"]),
+    ("localhost", &[]),
+    ("10.0.0.3/31", &["10.0.0.2", "10.0.0.3"]),
+    ("10.0.0.0/8", &["10.0.0.1", "10.0.0.2", "10.0.0.3"]),
+    ("::/8", &["::1"]),
+];
 const CALLER_PRINCIPALS: [&str; 4] = ["User:a", "User:b", "User:c", "User:root"];
 const CLIENT_HOSTS: [&str; 4] = ["10.0.0.1", "10.0.0.2", "::1", "10.0.0.3"];
 
@@ -29,7 +39,7 @@ fn random_acl(random: &mut fastrand::Rng) -> AclBinding {
         name: if random.u8(0..12) == 0 { "*".to_owned() } else { name },
         pattern: PatternType::ALL[random.usize(0..2)],
         principal: PRINCIPALS[random.usize(0..4)].to_owned(),
-        host: HOSTS[if random.bool() { 0 } else { random.usize(0..5) }].to_owned(),
+        host: HOSTS[if random.bool() { 0 } else { random.usize(..HOSTS.len()) }].0.to_owned(),
         operation: Operation::ALL[random.usize(0..10)],
         permission: Permission::ALL[usize::from(random.u8(0..4) > 0)],
     }
@@ -59,7 +69,8 @@ impl ReferenceAuthorizer<'_> {
         }
         let (mut allowed, mut denied) = (false, false);
         for acl in matching {
-            let host = acl.host == "*" || acl.host.parse().is_ok_and(|host: IpAddr| host.to_canonical() == client_host);
+            let (_, clients) = HOSTS.iter().find(|(host, _)| *host == acl.host).unwrap();
+            let host = clients.iter().any(|client| client.parse() == Ok(client_host));
             if !host || (acl.principal != "User:*" && acl.principal != caller) {
                 continue;
             }

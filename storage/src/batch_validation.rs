@@ -136,8 +136,9 @@ fn check_records(
     max_bytes: usize,
 ) -> Result<WalkSummary, AppendError> {
     let rules = RecordRules::new(batch, config, now_ms);
-    let mut violations = Violations::default();
+    let (mut violations, mut largest_bytes) = (Violations::default(), 0);
     let summary = walk_records(batch, max_bytes, |record| {
+        largest_bytes = largest_bytes.max(record.body_bytes);
         if let Some(violation) = rules.violation(record) {
             violations.add(record, violation);
         }
@@ -148,6 +149,12 @@ fn check_records(
         }
         error => error.into(),
     })?;
+    let limit = config.max_decompressed_message_bytes;
+    if largest_bytes > limit && batch.codec() != Codec::None {
+        return Err(invalid(format!(
+            "a record has {largest_bytes} bytes after decompression, which exceeds max.decompressed.message.bytes={limit}"
+        )));
+    }
     violations.into_result()?;
     Ok(summary)
 }

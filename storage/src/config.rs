@@ -22,6 +22,8 @@ pub struct LogConfig {
     pub retention_bytes: Option<u64>,
     /// `max.message.bytes`: the maximum stored size of a batch.
     pub max_message_bytes: usize,
+    /// `max.decompressed.message.bytes`: the maximum size of a record in a batch that its producer compressed.
+    pub max_decompressed_message_bytes: usize,
     /// `cleanup.policy` has `compact`: every record needs a key.
     pub compact: bool,
     /// `cleanup.policy` has `delete`: retention applies.
@@ -62,6 +64,7 @@ impl Default for LogConfig {
             retention_ms: Some(7 * 24 * 60 * 60 * 1000),
             retention_bytes: None,
             max_message_bytes: 1_048_588,
+            max_decompressed_message_bytes: 2_147_483_639,
             compact: false,
             delete: true,
             min_cleanable_dirty_ppm: 500_000,

@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+const KAFKA_VERSION: &str = "4.4.0";
 /// Settings for both brokers. One offsets partition and a short rebalance delay make groups fast. The authorizer is
 /// enabled but allows everything that has no ACL.
 const SETTINGS: &[&str] = &[
@@ -76,7 +77,7 @@ impl Drop for Kafka {
 
 fn xtask() -> Command {
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).arg("xtask");
+    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).env("KAFKA_VERSION", KAFKA_VERSION).arg("xtask");
     cargo
 }
 

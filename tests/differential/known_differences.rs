@@ -72,6 +72,15 @@ const GENERAL: &[KnownDifference] = &[
         reason: "Ottla supports Confluent's schema validation config keys",
     },
     KnownDifference {
+        scenario: "",
+        api: "",
+        versions: ALL_VERSIONS,
+        path: "[streams.",
+        kafka: "",
+        ottla: "nothing",
+        reason: "Ottla lacks the streams group configs of Kafka 4.4",
+    },
+    KnownDifference {
         scenario: "api_versions: software",
         api: "ApiVersions",
         versions: ALL_VERSIONS,
@@ -316,15 +325,6 @@ const GENERAL: &[KnownDifference] = &[
     },
     KnownDifference {
         scenario: "records: a length too large",
-        api: "",
-        versions: ALL_VERSIONS,
-        path: "",
-        kafka: "",
-        ottla: "",
-        reason: "Ottla always rejects a wrong record length; Kafka accepts it if compressed, which blocks consumers",
-    },
-    KnownDifference {
-        scenario: "records: a negative length",
         api: "",
         versions: ALL_VERSIONS,
         path: "",

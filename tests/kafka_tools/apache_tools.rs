@@ -10,7 +10,7 @@ const CLASSES: &[(&str, &str)] = &[
     ("broker-api-versions", "org.apache.kafka.tools.BrokerApiVersionsCommand"),
     ("cluster", "org.apache.kafka.tools.ClusterTool"),
     ("client-metrics", "org.apache.kafka.tools.ClientMetricsCommand"),
-    ("configs", "kafka.admin.ConfigCommand"),
+    ("configs", "org.apache.kafka.tools.ConfigCommand"),
     ("console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
     ("console-producer", "org.apache.kafka.tools.ConsoleProducer"),
     ("console-share-consumer", "org.apache.kafka.tools.consumer.ConsoleShareConsumer"),
@@ -33,6 +33,8 @@ const CLASSES: &[(&str, &str)] = &[
     ("transactions", "org.apache.kafka.tools.TransactionsCommand"),
 ];
 
+const KAFKA_VERSION: &str = "4.4.0";
+
 /// The JVM process, which exits when its stdin closes.
 pub(crate) struct ApacheTools {
     process: Child,
@@ -51,6 +53,7 @@ impl ApacheTools {
         let mut process = Command::new(env!("CARGO"))
             .args(["xtask", "oracle", "tool", "run-class"])
             .arg(format!("{root}/tests/kafka_tools/Tools.java"))
+            .env("KAFKA_VERSION", KAFKA_VERSION)
             .current_dir(root)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -95,6 +98,7 @@ pub(crate) fn run_in_own_jvm(tool: &str, arguments: &[String]) -> ToolOutput {
     let output = Command::new(env!("CARGO"))
         .args(["xtask", "oracle", "tool", tool])
         .args(arguments)
+        .env("KAFKA_VERSION", KAFKA_VERSION)
         .current_dir(root)
         .stdin(Stdio::null())
         .output()

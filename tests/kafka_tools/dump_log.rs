@@ -73,7 +73,7 @@ fn copy_corrupted(from: &Path, to: &Path) {
     }
     let aborted: Vec<u8> = (0..68).map(|position| position % 7).collect();
     std::fs::write(to.join("00000000000000000000.txnindex"), &aborted).unwrap();
-    std::fs::write(to.join("00000000000000000005.txnindex"), &aborted[..34]).unwrap();
+    std::fs::write(to.join("00000000000000000005.txnindex"), [&[0, 0], &aborted[2..34]].concat()).unwrap();
     let snapshot = std::fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path());
     let snapshot = snapshot.filter(|path| path.extension().is_some_and(|suffix| suffix == "snapshot")).min().unwrap();
     let mut snapshot = std::fs::read(snapshot).unwrap();

@@ -346,6 +346,6 @@ fn symlink_name_selects_the_tool() {
         let link = directory.path().join(name);
         std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_ottla"), &link).unwrap();
         let output = Command::new(link).arg("--version").output().unwrap();
-        assert!(String::from_utf8(output.stdout).unwrap().starts_with("4.3.1 (Ottla"), "{name}");
+        assert!(String::from_utf8(output.stdout).unwrap().starts_with("4.4.0 (Ottla"), "{name}");
     }
 }

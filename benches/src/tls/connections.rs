@@ -121,6 +121,7 @@ impl TlsClient {
         let request = ApiVersionsRequest {
             client_software_name: "benches".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
+            ..Default::default()
         };
         Ok(TlsClient {
             address: target.bootstrap.parse()?,

@@ -36,6 +36,7 @@ const CONTROLLER_API_KEYS: &[i16] = &[
     UpdateFeaturesRequest::KEY,
     DescribeClusterRequest::KEY,
     UnregisterBrokerRequest::KEY,
+    UnregisterControllerRequest::KEY,
 ];
 
 /// Whether the listener of `connection` offers the API with this key, given that the dispatch table has it.

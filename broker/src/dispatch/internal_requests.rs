@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 use protocol::ErrorCode;
 use protocol::api::{Message, Request};
 use protocol::frame::{encode_request, skip_response_header};
-use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
+use protocol::messages::{DeleteGroupsRequest, EnvelopeRequest, EnvelopeResponse};
 use protocol::wire::Decoder;
 use state::acl::{Operation, Resource};
 
@@ -24,6 +24,9 @@ use crate::principal::Principal;
 const CLIENT_ID: &str = "ottla-console";
 /// The size of the length prefix of every request and response frame.
 const LENGTH_BYTES: usize = size_of::<i32>();
+/// API keys with the newest version that earlier releases serve. During a rolling upgrade, the console may forward a
+/// request to a broker that runs one.
+const EARLIER_RELEASE_VERSIONS: [(i16, i16); 1] = [(DeleteGroupsRequest::KEY, 2)];
 
 /// Creates a pseudo-connection for a principal that was authenticated elsewhere.
 pub(crate) fn internal_connection(broker: &Broker, principal: Principal, peer: SocketAddr) -> Arc<ConnectionInfo> {
@@ -32,7 +35,7 @@ pub(crate) fn internal_connection(broker: &Broker, principal: Principal, peer: S
     Arc::new(connection)
 }
 
-/// Encodes a request for [`handle_internal_request`], in the newest supported version.
+/// Encodes a request for [`handle_internal_request`], in the newest version that every broker supports.
 pub(crate) fn encode_internal_request<R: Request>(request: &R) -> Bytes {
     let mut bytes = Bytes::from(encode_request(request, max_version::<R>(), 0, Some(CLIENT_ID)).concat());
     bytes.advance(LENGTH_BYTES);
@@ -47,6 +50,9 @@ pub(crate) fn decode_internal_response<R: Request>(response: Bytes) -> Option<R:
 }
 
 fn max_version<R: Request>() -> i16 {
+    if let Some((_, version)) = EARLIER_RELEASE_VERSIONS.iter().find(|(key, _)| *key == R::KEY) {
+        return *version;
+    }
     let route = ROUTES.iter().find(|route| route.key == R::KEY);
     route.map_or(*R::VERSIONS.end(), |route| *route.versions.end())
 }

@@ -11,10 +11,12 @@ use protocol::messages::{
 };
 use state::acl::{Operation, PatternType, Permission, ResourceType};
 use state::cluster::{AclBinding, AclFilter, ApiError, Command, PatternFilter};
+use state::host_range::HostRange;
 use tracing::{info, warn};
 
 use crate::context::Context;
 use crate::error::{no_controller_result, not_committed};
+use crate::features::KAFKA_4_4_VERSION;
 
 /// Matches any resource type, operation or permission.
 const ANY: i8 = 1;
@@ -69,8 +71,10 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
 /// Creates each valid ACL. Creating an existing ACL succeeds.
 pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let permitted = check_acl_access(&context, Operation::Alter);
-    let requested =
-        request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| parse_binding(creation)));
+    let requested = request.creations.into_iter().map(|creation| {
+        let acl = permitted.clone().and_then(|()| parse_binding(creation))?;
+        check_host_range(&context, &acl.host).map(|()| acl)
+    });
     let requested: Vec<Result<AclBinding, ApiError>> = requested.collect();
     let acls: Vec<AclBinding> = requested.iter().flatten().cloned().collect();
     let mut created = propose_all(&context, acls).await.into_iter();
@@ -82,6 +86,23 @@ pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> Crea
         Err(ApiError { error, message }) => AclCreationResult { error_code: error, error_message: Some(message) },
     };
     CreateAclsResponse { results: requested.into_iter().map(result).collect(), ..Default::default() }
+}
+
+/// Checks a host in CIDR notation. The controller does not, because earlier releases apply any host.
+fn check_host_range(context: &Context, host: &str) -> Result<(), ApiError> {
+    if !host.contains('/') {
+        return Ok(());
+    }
+    // A broker of an earlier release would ignore the ACL, even if it denies access.
+    if context.broker.image().metadata_version() < KAFKA_4_4_VERSION {
+        let message = "ACLs can have address ranges only after the upgrade is finalized. Run `kafka-features upgrade \
+                       --release-version 4.4` first.";
+        return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
+    }
+    match HostRange::parse(host) {
+        Some(_) => Ok(()),
+        None => Err(invalid("Invalid CIDR notation in the host. Use a range such as 10.0.0.0/8 or 2001:db8::/32.")),
+    }
 }
 
 async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(), ApiError>> {

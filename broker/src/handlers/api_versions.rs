@@ -1,7 +1,8 @@
 //! ApiVersions: reports the APIs in the dispatch table.
 //!
 //! v3 adds the client software name and version (KIP-511) and finalized features (KIP-584). v4 allows features with
-//! minimum level 0. An unknown version gets UNSUPPORTED_VERSION in the v0 layout, which every client can read.
+//! minimum level 0. v5 names the cluster and node that the client means to reach (KIP-1242). An unknown version gets
+//! UNSUPPORTED_VERSION in the v0 layout, which every client can read.
 
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -9,6 +10,7 @@ use protocol::api::Request;
 use protocol::frame;
 use protocol::messages::api_versions::*;
 use protocol::messages::{ApiVersionsRequest, EnvelopeRequest, GetTelemetrySubscriptionsRequest, PushTelemetryRequest};
+use tracing::debug;
 
 use crate::cluster::PEER_CLIENT_ID_PREFIX;
 use crate::context::Context;
@@ -18,6 +20,8 @@ use crate::features::{Feature, features};
 const FIRST_SOFTWARE_NAME_VERSION: i16 = 3;
 /// From this version on a feature may have level 0.
 const FIRST_ZERO_LEVEL_VERSION: i16 = 4;
+/// The node ID in a request that names no node.
+const NO_NODE_ID: i32 = -1;
 /// The response version for an unsupported request version.
 const FALLBACK_VERSION: i16 = 0;
 /// APIs that are advertised only while a client metrics subscription exists. Clients call these APIs whenever they are
@@ -36,12 +40,21 @@ pub(crate) async fn handle(
 ) -> ApiVersionsResponse {
     if context.version >= FIRST_SOFTWARE_NAME_VERSION {
         let (name, version) = (request.client_software_name, request.client_software_version);
-        if !is_software_name(&name) || !is_software_name(&version) {
+        let is_partial_target = request.cluster_id.is_some() != (request.node_id != NO_NODE_ID);
+        if is_partial_target || !is_software_name(&name) || !is_software_name(&version) {
             return ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() };
         }
         context.connection.set_software(name, version);
     }
     let image = context.broker.image();
+    // As in Kafka, only broker listeners check the target.
+    if let Some(cluster_id) = request.cluster_id.filter(|_| !context.connection.is_controller_listener)
+        && (request.node_id != context.broker.node_id() || image.cluster_id() != Some(&cluster_id))
+    {
+        let (node_id, peer) = (request.node_id, context.connection.peer);
+        debug!(%peer, node_id, ?cluster_id, "client meant to reach another broker; asking it to bootstrap again");
+        return ApiVersionsResponse { error_code: ErrorCode::REBOOTSTRAP_REQUIRED, ..Default::default() };
+    }
     if image.client_metrics().next().is_none() {
         api_keys.retain(|api| !TELEMETRY_API_KEYS.contains(&api.api_key));
     }
@@ -113,7 +126,7 @@ mod tests {
             let features = supported_features(&all, version).into_iter();
             features.map(|feature| (feature.name, feature.min_version, feature.max_version)).collect()
         };
-        let metadata = ("metadata.version".to_owned(), 7, 30);
+        let metadata = ("metadata.version".to_owned(), 7, 33);
         assert!(supported(3).contains(&metadata) && supported(3).iter().all(|(_, min, _)| *min > 0));
         assert!(supported(4).contains(&metadata) && supported(4).len() == all.len());
         let finalized = finalized_features(&all).into_iter().find(|feature| feature.name == metadata.0);

@@ -1,4 +1,6 @@
 //! DeleteGroups: deletes empty groups and their offsets (KIP-229).
+//!
+//! v3 adds an error message, which Kafka sets only when a topology description plug-in fails (KIP-1331).
 
 use std::collections::BTreeSet;
 
@@ -38,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> Ha
                 Ok(deleted) => deleted.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |(_, code)| *code),
                 Err(code) => code,
             };
-            results.push(DeletableGroupResult { group_id, error_code });
+            results.push(DeletableGroupResult { group_id, error_code, error_message: None });
         }
         DeleteGroupsResponse { results, ..Default::default() }
     })

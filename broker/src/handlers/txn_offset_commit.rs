@@ -1,7 +1,8 @@
 //! TxnOffsetCommit: stores offsets that take effect when the transaction commits.
 //!
 //! v2 adds leader epochs, v3 member information (KIP-447), and v4 TRANSACTION_ABORTABLE. From v5, committing adds the
-//! group to the transaction (KIP-890).
+//! group to the transaction (KIP-890). v6 replaces topic names with IDs, and adds GROUP_ID_NOT_FOUND and
+//! STALE_MEMBER_EPOCH (KIP-1319).
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use crate::disk_pool::WriterClass;
 
 const FIRST_ABORTABLE_VERSION: i16 = 4;
 const FIRST_IMPLICIT_ADD_VERSION: i16 = 5;
+const FIRST_ID_VERSION: i16 = 6;
 /// Below this version a client does not know COORDINATOR_LOAD_IN_PROGRESS.
 const FIRST_LOAD_IN_PROGRESS_VERSION: i16 = 2;
 /// The placeholder for the producer sequence number, because offset commit records have none.
@@ -79,10 +81,11 @@ async fn commit(
         producer_id,
         producer_epoch,
         committer: Committer {
-            generation_id: request.generation_id,
+            generation_id: request.generation_id_or_member_epoch,
             member_id: request.member_id,
             group_instance_id: request.group_instance_id,
         },
+        supports_member_epoch_errors: version >= FIRST_ID_VERSION,
         topics,
     };
     let transactional_request = TransactionalRequest {
@@ -122,19 +125,30 @@ fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<Co
     let image = context.broker.image();
     let (mut committable, mut rejected) = (Vec::new(), Vec::new());
     for topic in topics {
-        if let Err(code) = context.check(Operation::Read, Resource::topic(&topic.name)) {
-            rejected.push(error_result(topic, code));
-            continue;
-        }
-        let found = image.topic(&topic.name);
-        let (id, count) = found.map_or((Uuid::ZERO, 0), |found| (found.id, found.partition_count()));
+        let found = match context.version >= FIRST_ID_VERSION {
+            true => image.topic_by_id(topic.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
+            false => image.topic(&topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        };
+        let permitted = match &found {
+            Ok(found) => context.check(Operation::Read, Resource::topic(&found.name)),
+            Err(ErrorCode::UNKNOWN_TOPIC_ID) => Ok(()),
+            Err(_) => context.check(Operation::Read, Resource::topic(&topic.name)),
+        };
+        let found = match permitted.and(found) {
+            Ok(found) => found,
+            Err(code) => {
+                rejected.push(error_result(topic, code));
+                continue;
+            }
+        };
+        let (name, id, count) = (&*found.name, found.id, found.partition_count());
         let (existing, missing): (Vec<_>, Vec<_>) =
             topic.partitions.iter().partition(|partition| (0..count).contains(&partition.partition_index));
         if !missing.is_empty() {
-            rejected.push(topic_result(&commit_topic(topic, id, &missing), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            rejected.push(topic_result(&commit_topic(name, id, &missing), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         if !existing.is_empty() {
-            committable.push(commit_topic(topic, id, &existing));
+            committable.push(commit_topic(name, id, &existing));
         }
     }
     (committable, rejected)
@@ -143,14 +157,10 @@ fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<Co
 /// Returns `code` for every requested partition of a topic.
 fn error_result(topic: &TxnOffsetCommitRequestTopic, code: ErrorCode) -> CommitTopicResult {
     let partitions = topic.partitions.iter().map(|partition| (partition.partition_index, code)).collect();
-    CommitTopicResult { name: topic.name.clone(), topic_id: Uuid::ZERO, partitions }
+    CommitTopicResult { name: topic.name.clone(), topic_id: topic.topic_id, partitions }
 }
 
-fn commit_topic(
-    topic: &TxnOffsetCommitRequestTopic,
-    topic_id: Uuid,
-    partitions: &[&TxnOffsetCommitRequestPartition],
-) -> CommitTopic {
+fn commit_topic(name: &str, topic_id: Uuid, partitions: &[&TxnOffsetCommitRequestPartition]) -> CommitTopic {
     let partitions = partitions.iter().map(|partition| CommitPartition {
         partition_index: partition.partition_index,
         committed_offset: partition.committed_offset,
@@ -158,7 +168,7 @@ fn commit_topic(
         commit_timestamp_ms: None,
         committed_metadata: partition.committed_metadata.clone(),
     });
-    CommitTopic { name: topic.name.clone(), topic_id, partitions: partitions.collect() }
+    CommitTopic { name: name.to_owned(), topic_id, partitions: partitions.collect() }
 }
 
 /// Merges committed and rejected partitions into one entry per topic.
@@ -169,9 +179,13 @@ fn response(committed: Vec<CommitTopicResult>, rejected: Vec<CommitTopicResult>)
             .partitions
             .into_iter()
             .map(|(partition_index, error_code)| TxnOffsetCommitResponsePartition { partition_index, error_code });
-        match topics.iter_mut().find(|existing| existing.name == topic.name) {
+        match topics.iter_mut().find(|existing| existing.name == topic.name && existing.topic_id == topic.topic_id) {
             Some(existing) => existing.partitions.extend(partitions),
-            None => topics.push(TxnOffsetCommitResponseTopic { name: topic.name, partitions: partitions.collect() }),
+            None => topics.push(TxnOffsetCommitResponseTopic {
+                name: topic.name,
+                topic_id: topic.topic_id,
+                partitions: partitions.collect(),
+            }),
         }
     }
     TxnOffsetCommitResponse { topics, ..Default::default() }

@@ -2,7 +2,7 @@
 //!
 //! v1 adds upgrade types and `validate_only`. v2 has one result for all features (KIP-1022).
 //!
-//! Raising `ottla.metadata.version` finalizes an upgrade. So does an upgrade to the current Kafka release's
+//! Raising `ottla.metadata.version` finalizes an upgrade. So does an upgrade to Kafka 4.3's or 4.4's
 //! `metadata.version`, which is how Kafka's operators finalize, and enabling `share.version`. Every other feature has a
 //! single fixed level (`features.rs`): a request for that level is a no-op, and any other update is rejected, with Kafka's
 //! message where Kafka would also reject it.
@@ -17,7 +17,7 @@ use tracing::info;
 
 use crate::context::Context;
 use crate::features::{
-    Feature, KAFKA_METADATA_LEVEL, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION,
+    Feature, KAFKA_METADATA_LEVELS, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION,
     SHARE_GROUPS_VERSION, SHARE_VERSION, features,
 };
 
@@ -75,7 +75,7 @@ fn target_version(updates: &[FeatureUpdateKey]) -> Option<(&FeatureUpdateKey, Me
 }
 
 fn is_release_upgrade(update: &FeatureUpdateKey) -> bool {
-    is_upgrade(update, KAFKA_METADATA_VERSION, KAFKA_METADATA_LEVEL)
+    KAFKA_METADATA_LEVELS.into_iter().any(|level| is_upgrade(update, KAFKA_METADATA_VERSION, level))
 }
 
 /// Both levels are enabled together. An upgrade to level 1 is accepted because scripts for Kafka 4.1 to 4.3 request it.
@@ -122,7 +122,7 @@ fn rejection_reason(update: &FeatureUpdateKey, features: &[Feature], node_id: i3
         return Some(format!("Local controller {node_id} only supports versions {min}-{max}"));
     }
     if known.name != OTTLA_METADATA_VERSION {
-        let is_accepted = level == known.level || is_share_upgrade(update);
+        let is_accepted = level == known.level || is_share_upgrade(update) || is_release_upgrade(update);
         return (!is_accepted).then(|| format!("This release only supports level {}.", known.level));
     }
     if level < known.level {
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!(transactions(1), "This release only supports level 2.");
         assert_eq!(transactions(2), "");
         let metadata = |level| reason_for("metadata.version", level, 2);
-        assert_eq!(metadata(0), "Local controller 7 only supports versions 7-30");
+        assert_eq!(metadata(0), "Local controller 7 only supports versions 7-33");
         assert_eq!(metadata(29), "This release only supports level 30.");
         assert_eq!(metadata(30), "");
         let ottla = |level, upgrade_type| reason_for(OTTLA_METADATA_VERSION, level, upgrade_type);

@@ -22,6 +22,7 @@ pub(crate) async fn describe(endpoint: &Endpoint, node_id: Option<i32>) -> Resul
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
     };
     let response = match node_id {
         Some(id) => endpoint.node(id).await?.send(&request).await?,

@@ -31,6 +31,7 @@ pub(crate) async fn is_ottla(connection: &Connection) -> Result<bool, ClientErro
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
     };
     let features = connection.send(&request).await?.supported_features;
     Ok(features.iter().any(|feature| feature.name == client::health::METADATA_VERSION_FEATURE))

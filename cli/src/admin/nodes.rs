@@ -6,7 +6,7 @@ use client::{ClientError, Cluster, Connection};
 use protocol::messages::api_versions::ApiVersionsResponse;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult};
-use protocol::messages::{ApiVersionsRequest, UnregisterBrokerRequest};
+use protocol::messages::{ApiVersionsRequest, UnregisterBrokerRequest, UnregisterControllerRequest};
 
 use super::endpoint::{BROKER_ENDPOINT_TYPE, CONTROLLER_ENDPOINT_TYPE, Endpoint};
 
@@ -32,13 +32,14 @@ pub(crate) async fn connect_to_reachable_broker(cluster: &Cluster, preferred: &s
     None
 }
 
-/// Returns the API versions that a broker supports.
-pub(crate) async fn api_versions(cluster: &Cluster, broker: i32) -> Result<ApiVersionsResponse, ClientError> {
+/// Returns the API versions that a node supports.
+pub(crate) async fn api_versions(connection: &Connection) -> Result<ApiVersionsResponse, ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
     };
-    let response = cluster.broker(broker).await?.send(&request).await?;
+    let response = connection.send(&request).await?;
     ClientError::check("ApiVersions", response.error_code, None)?;
     Ok(response)
 }
@@ -50,6 +51,15 @@ pub(crate) async fn api_versions(cluster: &Cluster, broker: i32) -> Result<ApiVe
 pub(crate) async fn unregister(endpoint: &Endpoint, broker_id: i32) -> Result<(), ClientError> {
     let response = endpoint.send(&UnregisterBrokerRequest { broker_id }).await?;
     ClientError::check(format!("broker {broker_id}"), response.error_code, response.error_message)
+}
+
+/// Unregisters a controller that no longer votes.
+///
+/// # Errors
+/// [`ClientError::Unsupported`] if the cluster does not support UnregisterController.
+pub(crate) async fn unregister_controller(endpoint: &Endpoint, controller_id: i32) -> Result<(), ClientError> {
+    let response = endpoint.send(&UnregisterControllerRequest { controller_id }).await?;
+    ClientError::check(format!("controller {controller_id}"), response.error_code, response.error_message)
 }
 
 /// Describes a broker's log directories for the given topics, or for all topics if `None`.

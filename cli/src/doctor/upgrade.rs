@@ -15,6 +15,7 @@ pub(super) async fn check(bootstrap: &str, brokers: &[ConnectedBroker], check_ti
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
+        ..Default::default()
     };
     let mut levels = Vec::new();
     for broker in brokers {

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use client::ClientError;
 use protocol::messages::api_name;
 use protocol::messages::api_versions::ApiVersionsResponse;
+use protocol::messages::describe_cluster::DescribeClusterBroker;
 
 use super::flags::{Flag, ParsedArgs};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect_without_retries};
@@ -14,23 +16,29 @@ use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[BOOTSTRAP_SERVER, COMMAND_CONFIG];
 
-/// The inter-node APIs of Kafka 4.3, which are shown only if a broker supports them.
+/// The inter-node APIs of Kafka 4.4, which are shown only if a broker supports them.
 const INTER_BROKER_APIS: [i16; 16] = [4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82];
-/// The highest API key in Kafka 4.3.
-const LAST_API_KEY: i16 = 92;
+/// The highest API key in Kafka 4.4.
+const LAST_API_KEY: i16 = 94;
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let cluster = connect_without_retries(parsed).await?;
     for broker in nodes::describe(&cluster).await?.brokers {
-        let rack = broker.rack.as_deref().unwrap_or("null");
-        let details = match nodes::api_versions(&cluster, broker.broker_id).await {
-            Ok(versions) => format_versions(&versions),
-            Err(error) => format!("ERROR: {}", error.kafka_message()),
-        };
-        let (host, port, id, fenced) = (&broker.host, broker.port, broker.broker_id, broker.is_fenced);
-        print_text(&format!("{host}:{port} (id: {id} rack: {rack} isFenced: {fenced}) -> {details}\n"))?;
+        let versions = async { nodes::api_versions(&*cluster.broker(broker.broker_id).await?).await };
+        print_node(&broker, versions.await)?;
     }
     Ok(())
+}
+
+/// Prints a node with its API versions, as `kafka-cluster api-versions` does too.
+pub(super) fn print_node(node: &DescribeClusterBroker, versions: Result<ApiVersionsResponse, ClientError>) -> Outcome {
+    let rack = node.rack.as_deref().unwrap_or("null");
+    let details = match versions {
+        Ok(versions) => format_versions(&versions),
+        Err(error) => format!("ERROR: {}", error.kafka_message()),
+    };
+    let (host, port, id, fenced) = (&node.host, node.port, node.broker_id, node.is_fenced);
+    print_text(&format!("{host}:{port} (id: {id} rack: {rack} isFenced: {fenced}) -> {details}\n"))
 }
 
 fn format_versions(versions: &ApiVersionsResponse) -> String {

@@ -1,9 +1,9 @@
-//! `kafka-cluster`: shows the cluster ID and endpoints, and unregisters brokers.
+//! `kafka-cluster`: shows the cluster ID, endpoints and API versions, and unregisters brokers and controllers.
 
 use client::ClientError;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
+use super::{BOOTSTRAP_CONTROLLER, broker_api_versions, cluster_endpoint, subcommand, to_java_failure};
 use crate::admin::endpoint::Endpoint;
 use crate::admin::nodes;
 use crate::error::{Failure, Outcome};
@@ -13,25 +13,31 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to").with_aliases(&["b"]),
     BOOTSTRAP_CONTROLLER.with_aliases(&["C"]),
     value("command-config", "file", "Client properties file").with_aliases(&["config", "c"]),
-    value("id", "n", "unregister: ID of the permanently removed broker").with_aliases(&["i"]),
+    value("id", "n", "unregister, unregister-controller: ID of the permanently removed node").with_aliases(&["i"]),
     switch("include-fenced-brokers", "list-endpoints: include fenced brokers"),
 ];
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let command = subcommand(parsed, &["cluster-id", "unregister", "list-endpoints"])?;
+    let command =
+        subcommand(parsed, &["cluster-id", "unregister", "unregister-controller", "list-endpoints", "api-versions"])?;
     match command {
         "cluster-id" => {
             let endpoint = cluster_endpoint(parsed).await?;
             print_text(&format!("Cluster ID: {}\n", endpoint.cluster.cluster_id))
         }
         "unregister" => unregister(parsed).await,
+        "unregister-controller" => unregister_controller(parsed).await,
+        "api-versions" => api_versions(parsed).await,
         _ => list_endpoints(parsed).await,
     }
 }
 
+fn node_id(parsed: &ParsedArgs) -> Result<i32, Failure> {
+    parsed.number("id")?.ok_or_else(|| Failure::Usage("error: argument --id/-i is required".into()))
+}
+
 async fn unregister(parsed: &ParsedArgs) -> Outcome {
-    let missing = || Failure::Usage("error: argument --id/-i is required".into());
-    let id: i32 = parsed.number("id")?.ok_or_else(missing)?;
+    let id = node_id(parsed)?;
     match nodes::unregister(&cluster_endpoint(parsed).await?, id).await {
         Ok(()) => print_text(&format!("Broker {id} is no longer registered.\n")),
         Err(ClientError::Unsupported { .. }) => {
@@ -39,6 +45,28 @@ async fn unregister(parsed: &ParsedArgs) -> Outcome {
         }
         Err(error) => Err(to_java_failure(error)),
     }
+}
+
+async fn unregister_controller(parsed: &ParsedArgs) -> Outcome {
+    let id = node_id(parsed)?;
+    match nodes::unregister_controller(&cluster_endpoint(parsed).await?, id).await {
+        Ok(()) => print_text(&format!("Controller {id} is no longer registered.\n")),
+        Err(ClientError::Unsupported { .. }) => {
+            print_text("The target cluster does not support the controller unregistration API.\n")
+        }
+        Err(error) => Err(to_java_failure(error)),
+    }
+}
+
+async fn api_versions(parsed: &ParsedArgs) -> Outcome {
+    let endpoint = cluster_endpoint(parsed).await?;
+    let mut sorted: Vec<_> = endpoint.cluster.brokers.iter().collect();
+    sorted.sort_by_key(|node| node.broker_id);
+    for node in sorted {
+        let versions = async { nodes::api_versions(&endpoint.node(node.broker_id).await?).await };
+        broker_api_versions::print_node(node, versions.await)?;
+    }
+    Ok(())
 }
 
 async fn list_endpoints(parsed: &ParsedArgs) -> Outcome {

@@ -131,9 +131,29 @@ fn write_coordinator_record(
         (Coordinator::Group, false) => decoded.is_offset(),
     };
     match read.filter(is_wanted) {
+        Some(decoded) if matches!(coordinator, Coordinator::Transaction) => {
+            out.write_all(with_state_name(decoded.formatted()).as_bytes())
+        }
         Some(decoded) => out.write_all(decoded.formatted().as_bytes()),
         None => Ok(()),
     }
+}
+
+/// Replaces a transaction's numeric state with its name, which Kafka's formatter prints but kafka-dump-log does not.
+fn with_state_name(json: String) -> String {
+    const NAMES: [&str; 8] = [
+        "Empty",
+        "Ongoing",
+        "PrepareCommit",
+        "PrepareAbort",
+        "CompleteCommit",
+        "CompleteAbort",
+        "Dead",
+        "PrepareEpochFence",
+    ];
+    NAMES.iter().enumerate().fold(json, |json, (code, name)| {
+        json.replace(&format!(r#""transactionStatus":{code},"#), &format!(r#""transactionStatus":"{name}","#))
+    })
 }
 
 fn log(record: &FetchedRecord) {

@@ -23,6 +23,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch("human-readable", "describe --replication: show timestamps as elapsed time"),
     value("controller-id", "n", "remove-controller: ID of the voter").with_aliases(&["i"]),
     value("controller-directory-id", "id", "remove-controller: directory ID of the voter").with_aliases(&["d"]),
+    switch("unregister", "remove-controller: also unregister the controller"),
     switch("dry-run", "add-controller, remove-controller: show the change without making it"),
 ];
 

@@ -73,7 +73,7 @@ use crate::local_broker_config::BrokerSettingsLoader;
 use crate::properties::Properties;
 
 /// The Apache Kafka release that these tools are compatible with.
-const KAFKA_VERSION: &str = "4.3.1";
+const KAFKA_VERSION: &str = "4.4.0";
 
 /// The declaration of a Kafka-compatible tool.
 pub(crate) struct KafkaTool {

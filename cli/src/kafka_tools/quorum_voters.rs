@@ -9,6 +9,7 @@ use protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 
 use super::flags::ParsedArgs;
 use super::{cluster_endpoint, to_java_failure};
+use crate::admin::nodes;
 use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::terminal_output::print_text;
@@ -64,9 +65,23 @@ pub(super) async fn remove(parsed: &ParsedArgs) -> Outcome {
         ClientError::check("the metadata quorum", response.error_code, response.error_message)
             .map_err(to_java_failure)?;
     }
-    // The doubled space matches Kafka's output.
-    let action = if parsed.has("dry-run") { "DRY RUN of removing " } else { "Removed " };
-    print_text(&format!("{action} KRaft controller {voter_id} with directory id {voter_directory_id}\n"))
+    let action = if parsed.has("dry-run") { "DRY RUN of removing" } else { "Removed" };
+    print_text(&format!("{action} KRaft controller {voter_id} with directory id {voter_directory_id}\n"))?;
+    if parsed.has("unregister") { unregister(parsed, voter_id).await } else { Ok(()) }
+}
+
+async fn unregister(parsed: &ParsedArgs, id: i32) -> Outcome {
+    if parsed.has("dry-run") {
+        return print_text(&format!("DRY RUN of unregistering KRaft controller {id}\n"));
+    }
+    nodes::unregister_controller(&cluster_endpoint(parsed).await?, id).await.map_err(|error| {
+        input(format!(
+            "Failed to unregister controller {id}: {}. To unregister the controller from the cluster, run \
+             `kafka-cluster.sh unregister-controller --id {id}`.",
+            error.kafka_message().trim_end_matches('.')
+        ))
+    })?;
+    print_text(&format!("Unregistered KRaft controller {id}\n"))
 }
 
 /// Reads the directory ID from the `meta.properties` of the controller with the configuration `config`.

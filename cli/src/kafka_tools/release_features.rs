@@ -9,49 +9,50 @@ pub(super) const METADATA_VERSION: &str = "metadata.version";
 /// The level of the first entry in [`METADATA_VERSIONS`].
 const FIRST_LEVEL: i16 = 7;
 /// The `metadata.version` level of the latest stable Kafka release.
-pub(super) const LATEST_STABLE_LEVEL: i16 = 30;
+pub(super) const LATEST_STABLE_LEVEL: i16 = 33;
 /// The names of consecutive `metadata.version` levels.
-const METADATA_VERSIONS: [&str; 25] = [
+const METADATA_VERSIONS: [&str; 28] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
     "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0", "4.0-IV1", "4.0-IV2", "4.0-IV3", "4.1-IV0",
-    "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0",
+    "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0", "4.4-IV0", "4.4-IV1", "4.4-IV2", "4.5-IV0",
 ];
 
 /// A feature other than `metadata.version`.
 pub(super) struct Feature {
     pub(super) name: &'static str,
-    /// The highest level.
-    max_level: i16,
-    /// The first `metadata.version` at which a new cluster defaults to this feature's highest level. Earlier versions
-    /// default to level 0.
-    default_from: i16,
+    /// For each level from 1 on, the first `metadata.version` at which a new cluster has at least that level.
+    default_from: &'static [i16],
     /// The minimum `metadata.version` level that this feature's highest level requires, if any.
     required_metadata_level: Option<i16>,
 }
 
-const fn feature(name: &'static str, max_level: i16, default_from: i16) -> Feature {
-    Feature { name, max_level, default_from, required_metadata_level: None }
+const fn feature(name: &'static str, default_from: &'static [i16]) -> Feature {
+    Feature { name, default_from, required_metadata_level: None }
 }
 
 /// The features, in the order in which Kafka's tools print them.
 pub(super) const FEATURES: [Feature; 6] = [
-    feature("kraft.version", 1, 21),
-    feature("transaction.version", 2, 24),
-    feature("group.version", 1, 22),
-    Feature { required_metadata_level: Some(23), ..feature("eligible.leader.replicas.version", 1, 26) },
-    feature("share.version", 1, 28),
-    feature("streams.version", 1, 29),
+    feature("kraft.version", &[21]),
+    feature("transaction.version", &[24, 24]),
+    feature("group.version", &[22]),
+    Feature { required_metadata_level: Some(23), ..feature("eligible.leader.replicas.version", &[26]) },
+    feature("share.version", &[28, 31]),
+    feature("streams.version", &[29]),
 ];
 
 impl Feature {
     /// Returns the default level for a new cluster with this `metadata.version`.
     pub(super) fn default_level(&self, metadata_level: i16) -> i16 {
-        if metadata_level >= self.default_from { self.max_level } else { 0 }
+        self.default_from.iter().map(|first| i16::from(metadata_level >= *first)).sum()
+    }
+
+    fn max_level(&self) -> i16 {
+        self.default_level(i16::MAX)
     }
 
     /// Fails if the feature has no such level.
     pub(super) fn check(&self, level: i16) -> Result<(), Failure> {
-        match (0..=self.max_level).contains(&level) {
+        match (0..=self.max_level()).contains(&level) {
             true => Ok(()),
             false => Err(Failure::Input(format!("No feature:{} with feature level {level}", self.name))),
         }
@@ -121,7 +122,7 @@ fn dependencies(argument: &str) -> Result<String, Failure> {
     let unknown = || Failure::Input(format!("Unknown feature: {name}"));
     let feature = FEATURES.iter().find(|feature| feature.name == name).ok_or_else(unknown)?;
     feature.check(level)?;
-    Ok(match feature.required_metadata_level.filter(|_| level == feature.max_level) {
+    Ok(match feature.required_metadata_level.filter(|_| level == feature.max_level()) {
         None => format!("{name}={level} has no dependencies.\n"),
         Some(needed) => format!(
             "{name}={level} requires:\n    {METADATA_VERSION}={needed} ({})\n",
@@ -137,16 +138,18 @@ mod tests {
     #[test]
     fn release_maps_to_its_last_metadata_level() {
         let level = |release| metadata_level(release, HIGHEST_KNOWN_LEVEL).map_err(|failure| failure.to_string());
-        for (release, expected) in [("3.3", 7), ("3.7.9", 19), ("4.0-IV1", 23), ("4.3.1", 30), ("4.4-IV0", 31)] {
+        for (release, expected) in
+            [("3.3", 7), ("3.7.9", 19), ("4.0-IV1", 23), ("4.3.1", 30), ("4.4", 33), ("4.5-IV0", 34)]
+        {
             assert_eq!(level(release), Ok(expected), "{release}");
         }
-        for release in ["4.4", "4", "4.", "4.0-IV9", "9.9", "", "4.3.x"] {
+        for release in ["4.5", "4", "4.", "4.0-IV9", "9.9", "", "4.3.x"] {
             assert!(
                 level(release).unwrap_err().starts_with(&format!("Unknown metadata.version '{release}'.")),
                 "{release}"
             );
         }
-        assert_eq!(metadata_name(LATEST_STABLE_LEVEL), Some("4.3-IV0"));
+        assert_eq!(metadata_name(LATEST_STABLE_LEVEL), Some("4.4-IV2"));
         assert_eq!((metadata_name(FIRST_LEVEL - 1), metadata_name(HIGHEST_KNOWN_LEVEL + 1)), (None, None));
     }
 }

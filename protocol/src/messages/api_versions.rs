@@ -6,11 +6,14 @@ use crate::api::*;
 
 api! {
     /// Lists the APIs and versions that a broker supports.
-    ApiVersions = 18, versions 0..=4, flexible 3..;
+    ApiVersions = 18, versions 0..=5, flexible 3..;
 
     request ApiVersionsRequest {
         client_software_name: String [since 3],
         client_software_version: String [since 3],
+        /// The cluster and node that the client means to reach. It sets both or neither.
+        cluster_id: Option<String> [since 5, nullable 5],
+        node_id: i32 [since 5] = -1,
     }
 
     response ApiVersionsResponse {

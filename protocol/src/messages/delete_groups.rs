@@ -5,7 +5,7 @@ use crate::api::*;
 
 api! {
     /// Deletes groups without members.
-    DeleteGroups = 42, versions 0..=2, flexible 2..;
+    DeleteGroups = 42, versions 0..=3, flexible 2..;
 
     request DeleteGroupsRequest {
         groups_names: Vec<String>,
@@ -19,5 +19,6 @@ api! {
     struct DeletableGroupResult {
         group_id: String,
         error_code: ErrorCode,
+        error_message: Option<String> [since 3, nullable 3],
     }
 }

@@ -1,4 +1,4 @@
-//! One module per API, declaring its request and response in every released version up to Kafka 4.3.
+//! One module per API, declaring its request and response in every released version up to Kafka 4.4.
 //!
 //! Versions that Kafka marks as unstable are omitted, because their layout may still change. The APIs with keys from
 //! 10,000, such as `prepare_join`, are Ottla's own, and are not part of [`ALL`].
@@ -80,6 +80,7 @@ pub mod streams_group_heartbeat;
 pub mod sync_group;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
+pub mod unregister_controller;
 pub mod update_features;
 pub mod write_dead_letters;
 pub mod write_txn_markers;
@@ -189,4 +190,5 @@ apis! {
     describe_share_group_offsets DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse;
     alter_share_group_offsets AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse;
     delete_share_group_offsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse;
+    unregister_controller UnregisterControllerRequest UnregisterControllerResponse;
 }

@@ -95,9 +95,11 @@ const NAMES: &[&str] = &[
     "DescribeShareGroupOffsets",
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
+    "StreamsGroupTopologyDescriptionUpdate",
+    "UnregisterController",
 ];
 
-/// The name of an API; `unknown` for a key that no release up to 4.3 uses.
+/// The name of an API; `unknown` for a key that no release up to 4.4 uses.
 pub fn api_name(key: i16) -> &'static str {
     usize::try_from(key).ok().and_then(|key| NAMES.get(key)).copied().unwrap_or("unknown")
 }
@@ -113,6 +115,6 @@ mod tests {
             assert_eq!(api_name(api.key), api.name, "key {}", api.key);
         }
         assert_eq!((api_name(58), api_name(92)), ("Envelope", "DeleteShareGroupOffsets"));
-        assert_eq!((api_name(-1), api_name(93)), ("unknown", "unknown"));
+        assert_eq!((api_name(-1), api_name(95)), ("unknown", "unknown"));
     }
 }

@@ -1,12 +1,12 @@
 //! TxnOffsetCommit: a transactional producer stores a group's offsets as part of its transaction, at the group
 //! coordinator.
 
-use crate::ErrorCode;
 use crate::api::*;
+use crate::{ErrorCode, Uuid};
 
 api! {
     /// Stores offsets of a group in a transaction.
-    TxnOffsetCommit = 28, versions 0..=5, flexible 3..;
+    TxnOffsetCommit = 28, versions 0..=6, flexible 3..;
 
     request TxnOffsetCommitRequest {
         transactional_id: String,
@@ -14,7 +14,7 @@ api! {
         producer_id: i64,
         producer_epoch: i16,
         /// −1 for a commit without group membership.
-        generation_id: i32 [since 3] = -1,
+        generation_id_or_member_epoch: i32 [since 3] = -1,
         member_id: String [since 3],
         group_instance_id: Option<String> [since 3, nullable 3],
         topics: Vec<TxnOffsetCommitRequestTopic>,
@@ -26,7 +26,8 @@ api! {
     }
 
     struct TxnOffsetCommitRequestTopic {
-        name: String,
+        name: String [until 5],
+        topic_id: Uuid [since 6],
         partitions: Vec<TxnOffsetCommitRequestPartition>,
     }
 
@@ -39,7 +40,8 @@ api! {
     }
 
     struct TxnOffsetCommitResponseTopic {
-        name: String,
+        name: String [until 5],
+        topic_id: Uuid [since 6],
         partitions: Vec<TxnOffsetCommitResponsePartition>,
     }
 

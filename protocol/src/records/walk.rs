@@ -19,6 +19,8 @@ pub struct RecordOutline {
     pub offset_delta: i32,
     /// Whether the key is non-null.
     pub has_key: bool,
+    /// The uncompressed size of the record, without its length prefix.
+    pub body_bytes: usize,
 }
 
 /// The summary that [`walk_records`] returns.
@@ -109,7 +111,7 @@ fn read_buffered(buffered: &[u8], base_timestamp: i64, index: u32) -> Option<(Re
         skip_buffered_nullable(&mut record)?.then_some(())?;
         skip_buffered_nullable(&mut record)?;
     }
-    let outline = RecordOutline { index, timestamp, offset_delta, has_key };
+    let outline = RecordOutline { index, timestamp, offset_delta, has_key, body_bytes: length };
     record.rest.is_empty().then(|| (outline, buffered.len() - all.rest.len()))
 }
 
@@ -143,7 +145,7 @@ fn read(source: &mut impl RecordSource, base_timestamp: i64, index: u32) -> Resu
         skip_nullable(source)?;
     }
     match source.position() - start == length {
-        true => Ok(RecordOutline { index, timestamp, offset_delta, has_key }),
+        true => Ok(RecordOutline { index, timestamp, offset_delta, has_key, body_bytes: length }),
         false => Err(ReadError::Malformed("its length does not match its content")),
     }
 }

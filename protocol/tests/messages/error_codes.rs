@@ -3,7 +3,7 @@
 
 use protocol::ErrorCode;
 
-const GOLDEN: &str = include_str!("golden/error-codes-4.3.1.txt");
+const GOLDEN: &str = include_str!("golden/error-codes-4.4.0.txt");
 
 #[test]
 fn error_codes_and_names_match_kafka() {

@@ -81,6 +81,7 @@ pub(crate) async fn handle(node: &Node, handles: &RaftHandles, change: QuorumCha
             outcome => outcome.map(|()| None),
         },
         QuorumChange::UnregisterBroker(broker_id) => leader.unregister_broker(broker_id).await.map(|()| None),
+        QuorumChange::UnregisterController(node_id) => leader.unregister_controller(node_id).await.map(|()| None),
         QuorumChange::RemoveNodes { node_ids, may_lower_factor } => {
             leader.remove_nodes(node_ids, may_lower_factor).await.map(|()| None)
         }
@@ -94,6 +95,8 @@ pub(crate) async fn handle(node: &Node, handles: &RaftHandles, change: QuorumCha
 pub(crate) fn standalone_command(change: QuorumChange, status: &QuorumStatus) -> Result<Command, ApiError> {
     match change {
         QuorumChange::UnregisterBroker(broker_id) => Ok(Command::UnregisterBroker(broker_id)),
+        QuorumChange::UnregisterController(node_id) if node_id == status.node_id => Err(active_controller()),
+        QuorumChange::UnregisterController(node_id) => Err(unknown_controller(node_id)),
         // A standalone node has no connection to its observers, so it cannot find out which release they run.
         QuorumChange::RaiseMetadataVersion(version)
         | QuorumChange::RaiseMetadataVersionUrgently(version)
@@ -321,6 +324,36 @@ impl Leader<'_> {
         self.node.broker_sessions.wait_for_propagation(self.handles.published.image().applied_index()).await;
         Ok(())
     }
+
+    async fn unregister_controller(&self, id: i32) -> Result<(), ApiError> {
+        if id == self.node.me.node_id {
+            return Err(active_controller());
+        }
+        if self.voters().iter().any(|voter| node_id(*voter) == id) {
+            return Err(invalid(format!(
+                "Controller {id} is still a voter. Remove it with `kafka-metadata-quorum remove-controller` first."
+            )));
+        }
+        let may_be_controller = |member: &Member| self.node.role_of(member).is_none_or(|role| role.is_controller);
+        if !self.members().any(|(_, member)| member.node_id == id && may_be_controller(member)) {
+            return Err(unknown_controller(id));
+        }
+        let image = self.handles.published.image();
+        // A broker needs its place as an observer, and without a vote nothing else remains of its controller role.
+        if image.broker(id).is_some() || image.has_replicas(id) {
+            return Ok(());
+        }
+        self.remove_nodes(vec![id], false).await
+    }
+}
+
+fn active_controller() -> ApiError {
+    invalid("Controller cannot unregister itself while it is active.".to_owned())
+}
+
+fn unknown_controller(node_id: i32) -> ApiError {
+    let message = format!("Controller ID {node_id} is not currently registered.");
+    ApiError::new(ErrorCode::CONTROLLER_ID_NOT_REGISTERED, message)
 }
 
 fn invalid(message: String) -> ApiError {

@@ -67,12 +67,15 @@ pub(super) fn commit_in_transaction(
     let scope = match entry {
         _ if request.group_id.is_empty() => Err(ErrorCode::INVALID_GROUP_ID),
         Some(entry) => entry.validate_commit(&request.committer, CommitKind::Transactional),
-        None if request.committer.generation_id >= 0 => Err(ErrorCode::ILLEGAL_GENERATION),
+        None if request.committer.generation_id >= 0 => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         None if !groups.has_capacity_for(&request.group_id, ctx.config) => Err(ErrorCode::POLICY_VIOLATION),
         None => Ok(CommitScope::All),
     };
     if let Err(error) = scope.and_then(|scope| check_commit_scope(scope, &request.topics, ctx.config)) {
-        return fail_all(request.topics, to_txn_error(error));
+        return fail_all(
+            request.topics,
+            if request.supports_member_epoch_errors { error } else { to_txn_error(error) },
+        );
     }
     let bytes = commit_growth(None, &request.topics);
     let growth = if entry.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
@@ -121,11 +124,11 @@ fn has_too_much_metadata(partition: &CommitPartition, config: &GroupConfig) -> b
     metadata.len() > limit && metadata.encode_utf16().count() > limit
 }
 
-/// Maps `STALE_MEMBER_EPOCH`, which no TxnOffsetCommit version defines, to `ILLEGAL_GENERATION`. A producer would treat
-/// the undefined error as fatal, although it only has to abort the transaction.
+/// Maps the errors that TxnOffsetCommit lacks before version 6 to `ILLEGAL_GENERATION`. A producer would treat an
+/// undefined error as fatal, although it only has to abort the transaction.
 fn to_txn_error(error: ErrorCode) -> ErrorCode {
     match error {
-        ErrorCode::STALE_MEMBER_EPOCH => ErrorCode::ILLEGAL_GENERATION,
+        ErrorCode::STALE_MEMBER_EPOCH | ErrorCode::GROUP_ID_NOT_FOUND => ErrorCode::ILLEGAL_GENERATION,
         error => error,
     }
 }

@@ -225,6 +225,8 @@ pub struct TxnOffsetCommitRequest {
     pub producer_epoch: i16,
     /// The sender of the commit. Versions 0 to 2 have no member: generation -1 and an empty ID.
     pub committer: Committer,
+    /// Whether the client knows `STALE_MEMBER_EPOCH` and `GROUP_ID_NOT_FOUND`, as it does from version 6 on.
+    pub supports_member_epoch_errors: bool,
     /// The offsets to commit.
     pub topics: Vec<CommitTopic>,
 }

@@ -446,6 +446,7 @@ impl World {
             producer_id,
             producer_epoch: 0,
             committer: non_member,
+            supports_member_epoch_errors: false,
             topics: plain.topics,
         };
         self.send(None, GroupRequest::TxnOffsetCommit(request));

@@ -1,6 +1,6 @@
 //! Kafka's way to change a cluster: `kafka-metadata-quorum` (KIP-853) and `kafka-cluster unregister`.
 
-use super::{prepare, run_failing, run_ok, run_through, start, until_quorum};
+use super::{await_exit, prepare, run_failing, run_ok, run_through, start, until_quorum};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unregistered_brokers_lose_their_votes() {
@@ -27,6 +27,29 @@ async fn unregistered_brokers_lose_their_votes() {
     nodes.node(3).start();
     gone.into_values().for_each(|node| start(&mut nodes, node));
     nodes.wait_until_healthy().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unregistered_controller_leaves_the_cluster_unless_it_is_also_a_broker() {
+    let (mut nodes, _) = prepare(3, 3, &[]);
+    nodes.node(3).settings.push("process.roles=controller".to_owned());
+    nodes.start_all();
+    until_quorum(&mut nodes, &[1, 2, 3], &[]).await;
+    let follower = nodes.controller().await % 3 + 1;
+    run_failing(&nodes, &format!("kafka-cluster unregister-controller --id {follower}"), "is still a voter");
+    run_failing(&nodes, "kafka-cluster unregister-controller --id 9", "ControllerIdNotRegisteredException");
+
+    let voters = nodes.node(1).quorum().await.unwrap().current_voters;
+    let remove = |id: i32| {
+        let directory_id = voters.iter().find(|voter| voter.replica_id == id).unwrap().replica_directory_id;
+        format!("kafka-metadata-quorum remove-controller -i {id} --controller-directory-id={directory_id} --unregister")
+    };
+    assert!(run_ok(&nodes, &remove(3)).ends_with("Unregistered KRaft controller 3\n"));
+    await_exit(&mut nodes.nodes.remove(&3).unwrap());
+    until_quorum(&mut nodes, &[1, 2], &[]).await;
+    run_ok(&nodes, &remove(2));
+    until_quorum(&mut nodes, &[1], &[2]).await;
+    run_ok(&nodes, "topic create on-both-brokers --replication-factor 2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -204,7 +204,11 @@ impl Producer {
             group_id: group.into(),
             producer_id: self.producer_id,
             producer_epoch: self.epoch,
-            topics: vec![TxnOffsetCommitRequestTopic { name: key.0.into(), partitions: vec![partition] }],
+            topics: vec![TxnOffsetCommitRequestTopic {
+                name: key.0.into(),
+                partitions: vec![partition],
+                ..Default::default()
+            }],
             ..Default::default()
         };
         let version = if self.is_v2() { 5 } else { 4 };

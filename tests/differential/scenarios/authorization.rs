@@ -335,10 +335,14 @@ fn transactions(pair: &mut BrokerPair) {
     {
         let label = format!("commit in {transactional_id} of {group} for {topic}");
         let partition = TxnOffsetCommitRequestPartition { committed_offset: 1, ..Default::default() };
-        pair.compare_all_versions(&label, |_| TxnOffsetCommitRequest {
+        pair.compare_all_versions(&label, |side| TxnOffsetCommitRequest {
             transactional_id: transactional_id.into(),
             group_id: group.into(),
-            topics: vec![TxnOffsetCommitRequestTopic { name: topic.into(), partitions: vec![partition.clone()] }],
+            topics: vec![TxnOffsetCommitRequestTopic {
+                name: topic.into(),
+                topic_id: side.topic_id(topic),
+                partitions: vec![partition.clone()],
+            }],
             ..Default::default()
         });
     }

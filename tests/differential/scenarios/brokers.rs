@@ -11,19 +11,47 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     pair.compare_all_versions("software", |_| ApiVersionsRequest {
         client_software_name: "differential".into(),
         client_software_version: "1.0".into(),
+        ..Default::default()
     });
     pair.compare_all_versions("software without a name", |_| ApiVersionsRequest::default());
     pair.compare_all_versions("software with odd characters", |_| ApiVersionsRequest {
         client_software_name: "-a b-".into(),
         client_software_version: "1".into(),
+        ..Default::default()
     });
     pair.scenario("brokers");
+    intended_targets(pair);
     malformed_frames(pair);
     cluster(pair);
     // The first lookup makes Apache Kafka create the offsets topic, which can take a while.
     super::wait_for_coordinator(pair);
     coordinators(pair);
     log_dirs(pair);
+}
+
+/// Compares the check of the cluster and node that a client means to reach (KIP-1242).
+fn intended_targets(pair: &mut BrokerPair) {
+    const OWN: &str = "own cluster";
+    pair.compare_when(
+        "the cluster ID",
+        |_| DescribeClusterRequest::default(),
+        |side, response| {
+            side.set_name(OWN, &response.cluster_id);
+            true
+        },
+    );
+    pair.scenario("api_versions");
+    for cluster in [Some(OWN), Some("another cluster"), None] {
+        for node_id in [1, 2, -1] {
+            pair.compare_latest(&format!("software for node {node_id} of {cluster:?}"), |side| ApiVersionsRequest {
+                client_software_name: "differential".into(),
+                client_software_version: "1.0".into(),
+                cluster_id: cluster.map(|alias| side.name(alias)),
+                node_id,
+            });
+        }
+    }
+    pair.scenario("brokers");
 }
 
 fn malformed_frames(pair: &mut BrokerPair) {

@@ -51,10 +51,16 @@ fn quorum(pair: &mut BrokerPair) {
     }
 }
 
-/// Compares UnregisterBroker. Uses only unknown broker IDs, because Kafka would unregister a live broker.
+/// Compares UnregisterBroker and UnregisterController. Uses only unknown broker IDs, because Kafka would unregister a
+/// live broker.
 fn unregister(pair: &mut BrokerPair) {
     for broker_id in [7, -1, i32::MAX] {
         pair.compare_all_versions(&format!("unregister broker {broker_id}"), |_| UnregisterBrokerRequest { broker_id });
+    }
+    for controller_id in [1, 7, -1] {
+        pair.compare_all_versions(&format!("unregister controller {controller_id}"), |_| UnregisterControllerRequest {
+            controller_id,
+        });
     }
 }
 

@@ -28,6 +28,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     );
     create_topic(pair, "inside.stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
     create_topic(pair, "inside.plain", 1, &[("compression.type", "uncompressed"), ("max.message.bytes", "20000")]);
+    create_topic(pair, "inside.limited", 1, &[("max.decompressed.message.bytes", "1000")]);
     let mut partition = 0;
     for codec in Codec::ALL {
         let invalid_cases = [malformed_records(codec), inconsistent_headers(codec)].concat();
@@ -180,4 +181,12 @@ fn topic_config_validation(pair: &mut BrokerPair, codec: Codec) {
     let bytes = builder.build().freeze();
     let label = format!("zeros for a topic without compression, {}", codec.name());
     pair.compare_latest(&label, |side| produce_to(side, "inside.plain", 0, &bytes));
+    // The rest of the record takes 7 bytes, so the first is exactly at the limit.
+    for value_bytes in [993, 994] {
+        let mut builder = protocol::records::BatchBuilder::new(0).codec(codec, None);
+        builder.append(*batch::START_MS, None, Some(&value[..value_bytes]), &[]);
+        let bytes = builder.build().freeze();
+        let label = format!("{value_bytes} zeros for a topic with a record limit, {}", codec.name());
+        pair.compare_latest(&label, |side| produce_to(side, "inside.limited", 0, &bytes));
+    }
 }

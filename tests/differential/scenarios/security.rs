@@ -61,6 +61,9 @@ fn invalid_acls(pair: &mut BrokerPair) {
         ("of any permission", AclCreation { permission_type: ANY, ..good() }),
         ("of no name", acl(TOPIC, "")),
         ("of another cluster", acl(CLUSTER, "mine")),
+        ("of a range with a long prefix", AclCreation { host: "10.0.0.0/33".into(), ..good() }),
+        ("of a range of a host name", AclCreation { host: "example.com/8".into(), ..good() }),
+        ("of a range of mapped addresses", AclCreation { host: "::ffff:10.0.0.0/104".into(), ..good() }),
         ("of a principal without a type", AclCreation { principal: "somebody".into(), ..good() }),
     ];
     for (label, creation) in cases {
@@ -92,6 +95,8 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
         AclCreation { operation: WRITE, ..acl(TOPIC, "rules.topic") },
         AclCreation { resource_pattern_type: PREFIXED, ..acl(TOPIC, "rules.t") },
         AclCreation { principal: "User:CN=a b,O=c/d".into(), host: "192.0.2.1".into(), ..acl(GROUP, "rules.group") },
+        AclCreation { host: "192.0.2.7/24".into(), ..acl(GROUP, "rules.group") },
+        AclCreation { host: "2001:db8::/32".into(), ..acl(GROUP, "rules.group") },
         AclCreation { operation: ALL, ..acl(TRANSACTIONAL_ID, "rules.id") },
         AclCreation { operation: 8, permission_type: DENY, ..acl(TOKEN, "rules.token") },
         AclCreation { operation: 13, ..acl(USER, "User:another") },

@@ -37,6 +37,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     }
     transactional_offset_commits(pair, "older", 4, 4);
     transactional_offset_commits(pair, "newer", 5, 5);
+    transactional_offset_commits(pair, "by-id", 6, 5);
     super::consumer_protocol::transactional_commits(pair);
     admin_apis(pair);
 }
@@ -308,6 +309,7 @@ fn transactional_offset_commits(pair: &mut BrokerPair, id: &str, commit_version:
         producer_epoch: epoch(side, id) + epoch_delta,
         topics: vec![TxnOffsetCommitRequestTopic {
             name: topic.into(),
+            topic_id: side.topic_id(topic),
             partitions: vec![TxnOffsetCommitRequestPartition {
                 partition_index: 0,
                 committed_offset: 5,
@@ -326,6 +328,16 @@ fn transactional_offset_commits(pair: &mut BrokerPair, id: &str, commit_version:
         });
     }
     pair.compare(&label("an unknown topic"), commit_version, |side| commit(side, "no.such", 0));
+    pair.compare(&label("an unknown partition"), commit_version, |side| {
+        let mut request = commit(side, TOPIC, 0);
+        request.topics[0].partitions[0].partition_index = 99;
+        request
+    });
+    pair.compare(&label("a generation of an unknown group"), commit_version, |side| TxnOffsetCommitRequest {
+        generation_id_or_member_epoch: 3,
+        member_id: "member".into(),
+        ..commit(side, TOPIC, 0)
+    });
     pair.compare(&label("a later epoch"), commit_version, |side| commit(side, TOPIC, 1));
     pair.compare(&label("commit"), commit_version, |side| commit(side, TOPIC, 0));
     let fetch = |require_stable| OffsetFetchRequest {

@@ -209,6 +209,7 @@ impl RawTransactionalProducer {
                     committed_offset: offset,
                     ..Default::default()
                 }],
+                ..Default::default()
             }],
             ..Default::default()
         };

@@ -6,7 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const DEFAULT_VERSION: &str = "4.3.1";
+/// The newest release with all of [`ARTIFACTS`].
+pub(super) const DEFAULT_VERSION: &str = "4.3.1";
+
+/// The release and artifacts that cannot be resolved, so the release runs without MirrorMaker and the file connectors.
+const UNAVAILABLE: [(&str, &str); 2] = [("4.4.0", "connect-mirror"), ("4.4.0", "connect-file")];
 
 /// The Maven artifacts of a Kafka installation: the broker, its tools, Connect with its file connectors, MirrorMaker,
 /// and a logging backend. Each is `(group, artifact, version)`; an empty version means the Kafka release's version.
@@ -80,7 +84,7 @@ pub(crate) fn java(jars: &Path, heap: &str) -> Command {
 
 fn pom(version: &str) -> String {
     let mut dependencies = String::new();
-    for (group, artifact, pinned) in ARTIFACTS {
+    for (group, artifact, pinned) in ARTIFACTS.iter().filter(|(_, name, _)| !UNAVAILABLE.contains(&(version, name))) {
         let version = if pinned.is_empty() { version } else { pinned };
         dependencies.push_str(&format!(
             "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId><version>{version}</version></dependency>\n"

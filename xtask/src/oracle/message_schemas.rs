@@ -6,8 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The Kafka releases to read: the newest, and the last one that has the API versions that Kafka 4.0 removed.
-const VERSIONS: [&str; 2] = ["4.3.1", "3.9.1"];
+/// The Kafka releases to read: the newest, the default, and the last one that has the API versions that Kafka 4.0
+/// removed.
+const VERSIONS: [&str; 3] = ["4.4.0", jars::DEFAULT_VERSION, "3.9.1"];
 
 /// Schema directories in the jars: requests and responses, and the records of internal topics.
 const SCHEMA_DIRS: [&str; 2] = ["common/message", "common/metadata"];

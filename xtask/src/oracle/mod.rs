@@ -14,7 +14,7 @@ const USAGE: &str = "\
 usage: cargo xtask oracle <command>            (KAFKA_VERSION picks the release, default 4.3.1)
 
   fetch                                        download the jars (about 100 MB, once) and print their directory
-  schemas [DIR]                                write Kafka's message schemas: DIR/4.3.1/*.json and DIR/3.9.1/*.json
+  schemas [DIR]                                write Kafka's message schemas: DIR/RELEASE/*.json for 4.4.0, 4.3.1 and 3.9.1
                                                (DIR defaults to target/oracle/schemas)
   start DIR [--port N] [--nodes N] [--heap 1g] [key=value...]
                                                start a cluster on loopback, state in DIR; prints host:port when it

@@ -7,7 +7,7 @@ const TOOLS: &[(&str, &str)] = &[
     ("broker-api-versions", "org.apache.kafka.tools.BrokerApiVersionsCommand"),
     ("client-metrics", "org.apache.kafka.tools.ClientMetricsCommand"),
     ("cluster", "org.apache.kafka.tools.ClusterTool"),
-    ("configs", "kafka.admin.ConfigCommand"),
+    ("configs", "org.apache.kafka.tools.ConfigCommand"),
     ("connect-distributed", "org.apache.kafka.connect.cli.ConnectDistributed"),
     ("connect-standalone", "org.apache.kafka.connect.cli.ConnectStandalone"),
     ("console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
@@ -46,7 +46,11 @@ pub(crate) fn run(args: &[String]) -> Outcome<()> {
         return Err("oracle tool: missing tool name".to_owned());
     };
     let name = requested.trim_start_matches("kafka-").trim_end_matches(".sh");
-    let class = if name == "run-class" {
+    let version = jars::selected_version();
+    let class = if name == "configs" && version.as_str() < "4.4" {
+        // Kafka 4.4 moved this tool.
+        "kafka.admin.ConfigCommand"
+    } else if name == "run-class" {
         let (class, after) = rest.split_first().ok_or("oracle tool run-class: missing class name")?;
         rest = after;
         class.as_str()
@@ -55,7 +59,7 @@ pub(crate) fn run(args: &[String]) -> Outcome<()> {
         found.map(|(_, class)| *class).ok_or_else(|| format!("oracle: no tool named {requested}"))?
     };
     let heap = std::env::var("ORACLE_HEAP").unwrap_or_else(|_| "256m".to_owned());
-    let jars = jars::fetch(&jars::selected_version())?;
+    let jars = jars::fetch(&version)?;
     let status = jars::java(&jars, &heap).arg(class).args(rest).status().map_err(|e| format!("java: {e}"))?;
     std::process::exit(status.code().unwrap_or(1));
 }

@@ -119,7 +119,7 @@ const CHECKS: &[CheckSpec] = &[
         name: "schemas",
         command: &["cargo", "xtask", "oracle", "schemas"],
         needs: &["mvn", "jar"],
-        budget_s: 120,
+        budget_s: 180,
         lane: Lane::Background,
         schedule: Schedule::Default,
     },

@@ -30,6 +30,7 @@ const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, 
 /// The keys, sorted by name.
 static KEYS: &[Key] = &[
     no_effect("consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
+    no_effect("consumer.assignor.offload.enable", Boolean, "true", IMMEDIATE_ASSIGNMENT),
     Key::broker(HEARTBEAT_INTERVAL_MS, Int, "5000", HEARTBEAT_DOC).at_least(1),
     Key::broker(SESSION_TIMEOUT_MS, Int, "45000", SESSION_DOC).at_least(1),
     Key::broker(

@@ -1,4 +1,4 @@
-//! Tests that every config key of Apache Kafka 2.0 to 4.3 is handled, and that enforced keys have Kafka's type and
+//! Tests that every config key of Apache Kafka 2.0 to 4.4 is handled, and that enforced keys have Kafka's type and
 //! range.
 
 use std::collections::{BTreeMap, BTreeSet};

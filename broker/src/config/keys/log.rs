@@ -2,7 +2,9 @@
 
 use super::key::ConfigType::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key};
-use super::topic::{CLEANUP_POLICIES, CODECS, MIN_SEGMENT_BYTES, TIMESTAMP_TYPES};
+use super::topic::{
+    CLEANUP_POLICIES, CODECS, DECOMPRESSED_DEFAULT, DECOMPRESSED_RANGE, MIN_SEGMENT_BYTES, TIMESTAMP_TYPES,
+};
 
 const FOREVER: &str = "9223372036854775807";
 /// The error message for a retention time of 0, whether it is set in milliseconds, minutes or hours.
@@ -193,6 +195,14 @@ pub(crate) static LOG_KEYS: &[Key] = &[
         "The default for the topic setting `file.delete.delay.ms`.",
     )
     .at_least(0)
+    .cluster_wide(),
+    Key::broker(
+        "max.decompressed.message.bytes",
+        Int,
+        DECOMPRESSED_DEFAULT,
+        "The default for the topic setting `max.decompressed.message.bytes`.",
+    )
+    .check(DECOMPRESSED_RANGE)
     .cluster_wide(),
     Key::broker("message.max.bytes", Int, "1048588", "The default for the topic setting `max.message.bytes`.")
         .at_least(0)

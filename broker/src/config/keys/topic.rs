@@ -1,4 +1,4 @@
-//! Topic config keys, with the ranges of Kafka 4.3.
+//! Topic config keys, with the ranges of Kafka 4.4.
 
 use super::key::ConfigType::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key, Synonym};
@@ -16,6 +16,10 @@ pub(crate) const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 
 /// The minimum segment size since KIP-1030. Smaller segments waste file handles and indexes.
 pub(crate) const MIN_SEGMENT_BYTES: i64 = 1024 * 1024;
+
+/// The range and default of `max.decompressed.message.bytes`, whose maximum is the largest array in Java.
+pub(super) const DECOMPRESSED_RANGE: Check = Check::Between(1, 2_147_483_639);
+pub(super) const DECOMPRESSED_DEFAULT: &str = "2147483639";
 
 /// Confluent's class names for the subject naming strategies.
 pub(crate) const TOPIC_NAME_STRATEGY: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";
@@ -191,6 +195,15 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
     )
     .at_least(1),
     Key::topic(
+        "max.decompressed.message.bytes",
+        Int,
+        DECOMPRESSED_DEFAULT,
+        &[same_unit("max.decompressed.message.bytes")],
+        "The maximum size of one record in a compressed batch after decompression, in bytes. A batch with a larger \
+         record is rejected with INVALID_RECORD. Records that are already stored are not affected.",
+    )
+    .check(DECOMPRESSED_RANGE),
+    Key::topic(
         "max.message.bytes",
         Int,
         "1048588",
@@ -267,6 +280,12 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         &[same_unit("log.preallocate")],
         "Whether to preallocate disk space for new segments.",
     ),
+    Key::topic("remote.copy.lag.bytes", Long, "-1", &[same_unit("log.remote.copy.lag.bytes")], NO_EFFECT_DOC)
+        .at_least(-1)
+        .no_effect(TIERED),
+    Key::topic("remote.copy.lag.ms", Long, "0", &[same_unit("log.remote.copy.lag.ms")], NO_EFFECT_DOC)
+        .at_least(-1)
+        .no_effect(TIERED),
     Key::topic("remote.log.copy.disable", Boolean, "false", &[], NO_EFFECT_DOC).no_effect(TIERED),
     Key::topic("remote.log.delete.on.disable", Boolean, "false", &[], NO_EFFECT_DOC).no_effect(TIERED),
     Key::topic("remote.storage.enable", Boolean, "false", &[], "Whether old segments move to remote storage.")

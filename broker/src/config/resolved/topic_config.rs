@@ -61,6 +61,7 @@ pub(crate) struct TopicConfig {
     /// The longest time an appended record may stay unflushed.
     pub(crate) flush_ms: Option<u64>,
     pub(crate) index_interval_bytes: u32,
+    pub(crate) max_decompressed_message_bytes: u32,
     pub(crate) max_message_bytes: u32,
     pub(crate) message_timestamp_after_max_ms: Option<u64>,
     pub(crate) message_timestamp_before_max_ms: Option<u64>,
@@ -96,6 +97,7 @@ impl TopicConfig {
             retention_ms: self.retention_ms,
             retention_bytes: self.retention_bytes,
             max_message_bytes: self.max_message_bytes as usize,
+            max_decompressed_message_bytes: self.max_decompressed_message_bytes as usize,
             compact: self.compact,
             delete: self.delete,
             delete_retention_ms: self.delete_retention_ms,
@@ -144,6 +146,7 @@ impl TopicConfig {
             flush_messages: values.limit("flush.messages"),
             flush_ms: values.limit("flush.ms"),
             index_interval_bytes: values.size("index.interval.bytes"),
+            max_decompressed_message_bytes: values.size("max.decompressed.message.bytes"),
             max_message_bytes: values.size("max.message.bytes"),
             message_timestamp_after_max_ms: values.limit("message.timestamp.after.max.ms"),
             message_timestamp_before_max_ms: values.limit("message.timestamp.before.max.ms"),

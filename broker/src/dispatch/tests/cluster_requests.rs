@@ -24,6 +24,7 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(&[], |_| ApiVersionsRequest {
             client_software_name: "client".to_owned(),
             client_software_version: "1".to_owned(),
+            ..Default::default()
         }),
         api_case(&[], |_| DescribeClusterRequest::default()),
         // Expect an error, because the test listener does not use SASL.
@@ -60,6 +61,7 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(CLUSTER_DENIED, |_| DescribeQuorumRequest::default()),
         api_case(CLUSTER_DENIED, |_| UpdateFeaturesRequest::default()),
         api_case(CLUSTER_DENIED, |_| UnregisterBrokerRequest { broker_id: 2 }),
+        api_case(CLUSTER_DENIED, |_| UnregisterControllerRequest { controller_id: 2 }),
         api_case(CLUSTER_DENIED, |_| AddRaftVoterRequest::default()),
         api_case(CLUSTER_DENIED, |_| RemoveRaftVoterRequest::default()),
         api_case(CLUSTER_DENIED, |_| fence_standalone::FenceStandaloneRequest::default()),

@@ -177,8 +177,11 @@ pub(super) fn add_offsets_to_txn(params: &RequestParams) -> AddOffsetsToTxnReque
 pub(super) fn txn_offset_commit(params: &RequestParams) -> TxnOffsetCommitRequest {
     let (producer_id, producer_epoch) = params.producer;
     let partition = txn_offset_commit::TxnOffsetCommitRequestPartition::default();
-    let topic =
-        txn_offset_commit::TxnOffsetCommitRequestTopic { name: params.name.to_owned(), partitions: vec![partition] };
+    let topic = txn_offset_commit::TxnOffsetCommitRequestTopic {
+        name: params.name.to_owned(),
+        topic_id: params.topic_id,
+        partitions: vec![partition],
+    };
     TxnOffsetCommitRequest {
         transactional_id: params.name.to_owned(),
         group_id: params.name.to_owned(),

@@ -23,6 +23,7 @@ use crate::terminal_output::print_text;
 /// For each entity type: its `--entity-type` name, the flag that names an entity, the flag that selects the default
 /// entity, and its config resource type.
 const ENTITY_TYPES: [(&str, &str, &str, Option<ResourceType>); 8] = [
+    ("broker-loggers", "broker-logger", "", Some(ResourceType::BrokerLogger)),
     ("topics", "topic", "", Some(ResourceType::Topic)),
     ("clients", "client", "client-defaults", None),
     ("users", "user", "user-defaults", None),
@@ -30,7 +31,6 @@ const ENTITY_TYPES: [(&str, &str, &str, Option<ResourceType>); 8] = [
     ("ips", "ip", "ip-defaults", None),
     ("client-metrics", "client-metrics", "", Some(ResourceType::ClientMetrics)),
     ("groups", "group", "", Some(ResourceType::Group)),
-    ("broker-loggers", "broker-logger", "", Some(ResourceType::BrokerLogger)),
 ];
 
 pub(crate) const FLAGS: &[Flag] = &[
@@ -246,7 +246,7 @@ fn changes(parsed: &ParsedArgs) -> Result<Vec<Change>, Failure> {
 fn parse_config_list(list: &str) -> Result<Vec<Change>, Failure> {
     let invalid = || {
         Failure::Input(
-            "requirement failed: Invalid entity config: all configs to be added must be in the format \"key=val\" or  \
+            "Invalid entity config: all configs to be added must be in the format \"key=val\" or  \
              \"key=[val1,val2]\" to group values which contain commas."
                 .into(),
         )

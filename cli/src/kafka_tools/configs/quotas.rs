@@ -121,10 +121,7 @@ fn check_keys(entities: &[SelectedEntity<'_>], changes: &[Change]) -> Result<(),
         let keys = changes.iter().filter(|(_, value)| value.is_some() == is_added).map(|(key, _)| key.as_str());
         let unknown: Vec<&str> = keys.filter(is_unknown).collect();
         if !unknown.is_empty() {
-            let unknown = match type_name {
-                "ips" => unknown.join(","),
-                _ => format!("Set({})", unknown.join(", ")),
-            };
+            let unknown = unknown.join(if type_name == "ips" { ", " } else { "," });
             return Err(Failure::Input(format!(
                 "Only {label} configs can be {action} for '{type_name}' using --bootstrap-server. Unexpected config names: {unknown}"
             )));

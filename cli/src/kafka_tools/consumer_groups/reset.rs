@@ -99,7 +99,7 @@ fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Pl
 /// Validates a group's plan from the file against the cluster.
 async fn validate_plan(cluster: &Cluster, plan: Option<Plan>, id: &str) -> Result<Plan, Failure> {
     let Some(plan) = plan else {
-        return print_group_error(&format!("No reset plan for group {id} found")).map(|()| Plan::new());
+        return print_group_error(&format!("No reset plan for group {id} found.")).map(|()| Plan::new());
     };
     check_partitions(cluster, &plan.keys().cloned().collect::<Vec<_>>()).await?;
     clamp_to_log_range(cluster, plan).await

@@ -21,10 +21,9 @@ pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Ou
     base_offset_from_name(path)?;
     let bytes = read(path)?;
     let (rows, rest) = bytes.as_chunks::<ABORTED_ENTRY_BYTES>();
-    if let Some(row) = rows.iter().find(|row| row[0] as i8 > 0) {
+    if let Some(version) = rows.iter().map(|row| i16::from_be_bytes([row[0], row[1]])).find(|version| *version != 0) {
         return Err(Failure::Input(format!(
-            "Unexpected aborted transaction version {} in transaction index {}, current version is 0",
-            row[0],
+            "Unexpected aborted transaction version {version} in transaction index {}, supported version range is 0 to 0",
             path.display()
         )));
     }
@@ -32,8 +31,7 @@ pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Ou
         let number = |from: usize| row[from..from + 8].iter().fold(0, |number, byte| number << 8 | i64::from(*byte));
         writeln!(
             out,
-            "version: {} producerId: {} firstOffset: {} lastOffset: {} lastStableOffset: {}",
-            row[0],
+            "version: 0 producerId: {} firstOffset: {} lastOffset: {} lastStableOffset: {}",
             number(2),
             number(10),
             number(18),

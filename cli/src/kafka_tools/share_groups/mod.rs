@@ -83,7 +83,7 @@ fn validate_options(parsed: &ParsedArgs) -> Outcome {
         ("describe", !has_groups, "takes one of these options: [all-groups], [group]"),
         ("describe", view_count > 1, "takes at most one of these options: [members], [offsets], [state]"),
         ("describe", parsed.value("state")?.is_some(), "does not take a value for [state]"),
-        ("delete", !has_groups, "takes the options [group] or [all-groups]"),
+        ("delete", !has_groups, "takes the options [group] or [all-groups]."),
         ("delete", has("group") && has("all-groups"), "takes either [group] or [all-groups], not both."),
         ("delete", has("topic"), "does not take the option: [topic]"),
         ("delete-offsets", !has("group") || !has("topic"), "takes the following options: [group], [topic]"),

@@ -5,7 +5,7 @@ import org.apache.kafka.common.protocol.Errors;
  * Writes every error code with its name, whether it is retriable, and the exception class and message that Kafka's
  * clients report for it:
  *
- *   java -cp '../../../target/oracle/4.3.1/*' ErrorCodes.java > error-codes-4.3.1.txt
+ *   java -cp '../../../target/oracle/4.4.0/*' ErrorCodes.java > error-codes-4.4.0.txt
  */
 public class ErrorCodes {
     public static void main(String[] args) {

@@ -33,10 +33,10 @@ import org.apache.kafka.common.protocol.types.Type;
  * Each version's fields come from the class's schema and are set by reflection. Two releases are needed, because 4.0
  * dropped versions that 3.9 supports; the second run skips the versions that the first one wrote:
  *
- *   cargo xtask oracle fetch
+ *   cargo xtask oracle schemas
  *   cd protocol/tests/messages/golden
- *   java -cp '../../../target/oracle/4.3.1/*' GoldenFrames.java > frames-4.3.1.txt
- *   java -cp '../../../target/oracle/3.9.1/*' GoldenFrames.java frames-4.3.1.txt > frames-3.9.1.txt
+ *   java -cp '../../../target/oracle/4.4.0/*' GoldenFrames.java > frames-4.4.0.txt
+ *   java -cp '../../../target/oracle/3.9.1/*' GoldenFrames.java frames-4.4.0.txt > frames-3.9.1.txt
  *
  * A line is "key version kind value hex", where kind is request, response, request_header or response_header, and
  * value is full (every field set), null (null wherever allowed, and empty arrays) or default (the class's defaults).

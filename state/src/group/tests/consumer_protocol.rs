@@ -379,8 +379,14 @@ fn commit_epoch_must_not_precede_the_partition_assignment_epoch() {
     let in_transaction = |fixture: &mut Fixture, epoch, partition| {
         let committer = Committer { generation_id: epoch, member_id: "m1".into(), group_instance_id: None };
         let topics = vec![CommitTopic { topic_id: id(1), ..commit_topic("a", partition, 7) }];
-        let request =
-            TxnOffsetCommitRequest { group_id: "g".into(), producer_id: 7, producer_epoch: 0, committer, topics };
+        let request = TxnOffsetCommitRequest {
+            group_id: "g".into(),
+            producer_id: 7,
+            producer_epoch: 0,
+            committer,
+            supports_member_epoch_errors: false,
+            topics,
+        };
         match fixture.call(GroupRequest::TxnOffsetCommit(request)) {
             GroupResponse::TxnOffsetCommit(topics) => topics[0].partitions[0].1,
             other => panic!("{other:?}"),
@@ -436,6 +442,7 @@ fn stale_epoch_on_one_partition_fails_the_whole_commit() {
         producer_id: 7,
         producer_epoch: 0,
         committer,
+        supports_member_epoch_errors: false,
         topics: vec![topic],
     };
     let GroupResponse::TxnOffsetCommit(results) = fixture.call(GroupRequest::TxnOffsetCommit(transactional)) else {

@@ -12,6 +12,7 @@ fn txn_commit_as(producer_id: i64, fixture: &mut Fixture, committer: Committer, 
         producer_id,
         producer_epoch: 2,
         committer,
+        supports_member_epoch_errors: false,
         topics: vec![commit_topic("t", 0, offset)],
     };
     match fixture.call(GroupRequest::TxnOffsetCommit(request)) {

@@ -165,10 +165,11 @@ pub(crate) fn transactional_commits(pair: &mut BrokerPair) {
         group_id: GROUP.into(),
         producer_id: side.number(ID),
         producer_epoch: transactions::epoch(side, ID),
-        generation_id: relative_epoch(&one, side, epoch_delta),
+        generation_id_or_member_epoch: relative_epoch(&one, side, epoch_delta),
         member_id: member.into(),
         topics: vec![TxnOffsetCommitRequestTopic {
             name: TRANSACTIONAL_TOPIC.into(),
+            topic_id: side.topic_id(TRANSACTIONAL_TOPIC),
             partitions: vec![TxnOffsetCommitRequestPartition {
                 partition_index: 1,
                 committed_offset: 5,
@@ -179,7 +180,11 @@ pub(crate) fn transactional_commits(pair: &mut BrokerPair) {
     };
     let try_all_committers = |pair: &mut BrokerPair, stage: &str| {
         for (label, member, epoch_delta) in COMMITTERS {
-            pair.compare_latest(&format!("{stage}: commit by {label}"), |side| commit(side, member, *epoch_delta));
+            for version in [5, 6] {
+                pair.compare(&format!("{stage}: commit by {label}"), version, |side| {
+                    commit(side, member, *epoch_delta)
+                });
+            }
         }
     };
     create_topic(pair, TRANSACTIONAL_TOPIC, 2, &[]);

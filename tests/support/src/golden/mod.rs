@@ -10,7 +10,7 @@ use protocol::api::ApiInfo;
 use protocol::messages;
 
 const FILES: [&str; 2] = [
-    include_str!("../../../../protocol/tests/messages/golden/frames-4.3.1.txt"),
+    include_str!("../../../../protocol/tests/messages/golden/frames-4.4.0.txt"),
     include_str!("../../../../protocol/tests/messages/golden/frames-3.9.1.txt"),
 ];
 
