@@ -40,6 +40,16 @@ pub(crate) fn register(nodes: &TestCluster, broker: i32, subject: &str, number: 
     response["id"].as_u64().unwrap()
 }
 
+/// Associates a topic with a key schema and a value schema, which takes two writes.
+fn associate(nodes: &TestCluster, broker: i32, topic: &str) {
+    let association = |kind, schema| serde_json::json!({"associationType": kind, "schema": {"schema": schema}});
+    let associations = [association("key", r#""int""#), association("value", r#""long""#)];
+    let body = serde_json::json!({"resourceName": topic, "resourceNamespace": "n", "associations": associations});
+    let target = format!("/associations/resources/{topic}");
+    let response = send(&registry_address(nodes, broker), "PUT", &target, &body.to_string());
+    assert_eq!(response.status, 200, "{}", response.body);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schemas_are_visible_on_all_brokers_and_survive_failover() {
     let mut nodes = TestCluster::start(3, &["min.insync.replicas=2"]);
@@ -56,14 +66,17 @@ async fn schemas_are_visible_on_all_brokers_and_survive_failover() {
         }
     }
     for dead in 1..=3 {
-        nodes.kill(dead);
         let other = dead % 3 + 1;
+        associate(&nodes, other, &format!("t{dead}"));
+        nodes.kill(dead);
         let number = 100 + dead as usize;
         let id = register(&nodes, other, &format!("after{dead}"), number);
         assert!(ids.insert(id), "id {id} was assigned twice");
         // Registering the same schema again returns the same ID.
         assert_eq!(register(&nodes, other, &format!("after{dead}"), number), id);
         assert_eq!(get(&registry_address(&nodes, other), "/subjects").body.matches("\"s").count(), 9);
+        let associations = get(&registry_address(&nodes, other), "/associations/resources/n/-").body;
+        assert_eq!(associations.matches("STRONG").count(), 2 * dead as usize, "{associations}");
         nodes.restart_all();
         nodes.until_in_sync(other, "_schemas").await;
     }

@@ -21,8 +21,13 @@ fn schemas_survive_crash_and_schemas_topic_is_protected() {
     assert!(!run_tool(&broker, &["kafka-topics", "--list"]).contains("_schemas"), "reads do not create the topic");
     let first = send(&broker.registry_address(), "POST", "/subjects/a-value/versions", SCHEMA);
     assert!(first.status == 200 && first.body.contains("\"id\":1"), "{}", first.body);
+    let association = r#"{"resourceName":"t","resourceNamespace":"n","associations":[{"subject":"a-value"}]}"#;
+    assert_eq!(send(&broker.registry_address(), "PUT", "/associations/resources/id", association).status, 200);
+    let associations = get(&broker.registry_address(), "/associations/resources/-/t").body;
+    assert!(associations.contains("a-value"), "{associations}");
 
     let broker = broker.restart();
+    assert_eq!(get(&broker.registry_address(), "/associations/resources/-/t").body, associations);
     let known = send(&broker.registry_address(), "POST", "/subjects/a-value/versions", SCHEMA);
     assert_eq!(known.body, first.body);
     let next = send(&broker.registry_address(), "POST", "/subjects/a-value/versions", r#"{"schema":"\"bytes\""}"#);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::Batch;
-use registry::{MemoryLimits, Outcome, Registry, Request, Response};
+use registry::{MemoryLimits, Outcome, Progress, Registry, Request, Response};
 use storage::spill::DecompressError;
 use tracing::warn;
 
@@ -21,11 +21,11 @@ const UNCHECKED_BODY_BYTES: usize = 64 << 10;
 const RECORD_OVERHEAD_BYTES: usize = 512;
 
 /// Runs a registry request within the broker's memory limits. Logs a warning if the request is rejected because it
-/// would exceed them.
+/// would exceed them. `write_progress` is `None` if the request may not write.
 pub(super) fn handle(
     registry: &Registry,
     request: &Request<'_>,
-    can_write: bool,
+    write_progress: Option<Progress>,
     account: &StateAccount,
     memory: &Memory,
 ) -> Outcome {
@@ -37,7 +37,8 @@ pub(super) fn handle(
         return Outcome::Respond(Response::error(422, 42290, message));
     }
     let limits = MemoryLimits { growth_bytes: account.headroom().new_bytes, list_bytes: memory.list_max_bytes() };
-    let outcome = registry.handle_with_limits(request, can_write, limits);
+    let can_write = write_progress.is_some();
+    let outcome = registry.handle_with_limits(request, can_write, limits, write_progress.unwrap_or_default());
     if let Outcome::Respond(response) = &outcome {
         memory.will_allocate(response.body.len());
         if response.is_over_memory_limit() {

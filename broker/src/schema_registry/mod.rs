@@ -14,16 +14,17 @@ mod record_validation;
 mod work_queues;
 mod writer_conflicts;
 
+use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
-use registry::{Outcome, Record, Response, Settings};
+use registry::{Outcome, Progress, Record, Response, Settings};
 use schemas::Schema;
 use schemas::wire_format::SchemaId;
-use state::cluster::{Image, NO_LEADER, SCHEMAS_TOPIC, Topic};
+use state::cluster::{Image, MetadataVersion, NO_LEADER, SCHEMAS_TOPIC, Topic};
 use storage::AppendError;
 use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
 use tokio::time::timeout;
@@ -50,6 +51,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const CONCURRENT_DECOMPRESSIONS_MAX: usize = 2;
 /// The timeout for a write to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The metadata version from which every broker serves associations. An earlier release skips their records, so as the
+/// leader it would send serializers to the wrong subjects.
+const ASSOCIATIONS_VERSION: MetadataVersion = MetadataVersion::V3;
 
 /// This broker's instance of the cluster's Schema Registry.
 pub(crate) struct SchemaRegistry {
@@ -92,10 +96,10 @@ impl SchemaLookup {
 
 /// Whether a request may append records to `_schemas`. Only the topic's leader allows writes, and only while it holds
 /// the write lock.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
     ReadOnly,
-    ReadWrite,
+    /// The request continues after the steps that it has already written.
+    ReadWrite(Progress),
 }
 
 /// The request cannot be handled now and should be retried.
@@ -236,29 +240,50 @@ impl SchemaRegistry {
             }
             return Ok(response);
         }
-        let write_guard = Arc::clone(&self.write_lock).lock_owned().await;
-        let leader_epoch = partition.leader_epoch();
-        // Wait for the previous leader's last writes to be committed, so that the loaded state includes them.
-        self.wait_until_committed(partition).await?;
-        loaded.catch_up(partition).await?;
-        let next_offset = loaded.next_offset();
-        // Reject the write if another Schema Registry is the writer of `_schemas`. If one takes over after this check,
-        // there is still no conflict: it appends a record before it handles any write, so this broker's append at
-        // `next_offset` fails.
-        if let Some(other) = uncontained(self.other_writer()).await? {
-            let reason = format!(
-                "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \
+        self.handle_write(&loaded, partition, raw_request, caller).await
+    }
+
+    /// Handles a request that needs the write lock. A request with several steps takes the lock for each, so that a
+    /// large batch does not hold up other writers.
+    async fn handle_write(
+        &self,
+        loaded: &Arc<LoadedState>,
+        partition: &Arc<Partition>,
+        raw_request: &RawRequest,
+        caller: Caller<'_>,
+    ) -> Result<Response, RetryLater> {
+        let mut progress = Progress::default();
+        loop {
+            let write_guard = Arc::clone(&self.write_lock).lock_owned().await;
+            let leader_epoch = partition.leader_epoch();
+            // Wait for the previous leader's last writes to be committed, so that the loaded state includes them.
+            self.wait_until_committed(partition).await?;
+            loaded.catch_up(partition).await?;
+            let next_offset = loaded.next_offset();
+            // Reject the write if another Schema Registry is the writer of `_schemas`. If one takes over after this check,
+            // there is still no conflict: it appends a record before it handles any write, so this broker's append
+            // at `next_offset` fails.
+            if let Some(other) = uncontained(self.other_writer()).await? {
+                let reason = format!(
+                    "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \
                  this registry takes over"
-            );
-            return Ok(Response::error(500, 50003, &reason));
-        }
-        match self.execute(&loaded, raw_request, caller, Access::ReadWrite).await {
-            Outcome::Respond(response) => Ok(response),
-            Outcome::ForwardToLeader => Err(RetryLater),
-            Outcome::Write { records, response } => {
-                let rejection = self.write(partition, next_offset, leader_epoch, &records, write_guard).await?;
-                loaded.catch_up(partition).await?;
-                Ok(rejection.unwrap_or(response))
+                );
+                return Ok(Response::error(500, 50003, &reason));
+            }
+            let (records, response) =
+                match self.execute(loaded, raw_request, caller, Access::ReadWrite(take(&mut progress))).await {
+                    Outcome::Respond(response) => return Ok(response),
+                    Outcome::ForwardToLeader => return Err(RetryLater),
+                    Outcome::Write { records, response } => (records, Some(response)),
+                    Outcome::WriteStep { records, progress: next } => {
+                        progress = next;
+                        (records, None)
+                    }
+                };
+            let rejection = self.write(partition, next_offset, leader_epoch, &records, write_guard).await?;
+            loaded.catch_up(partition).await?;
+            if let Some(response) = rejection.or(response) {
+                return Ok(response);
             }
         }
     }
@@ -360,10 +385,21 @@ impl SchemaRegistry {
             let reason = "Mode changes are not allowed: ottla.registry.mode.mutability is false";
             return Outcome::Respond(Response::error(422, 42205, reason));
         }
+        if self.cluster.image().metadata_version() < ASSOCIATIONS_VERSION
+            && registry::writes_associations(&raw_request.as_request(None))
+        {
+            let reason = "Associations can be created only after the upgrade is finalized. Run `kafka-features upgrade \
+                          --release-version 4.4` first.";
+            return Outcome::Respond(Response::error(422, 42205, reason));
+        }
+        let write_progress = match access {
+            Access::ReadOnly => None,
+            Access::ReadWrite(progress) => Some(progress),
+        };
         let authorizer = self.cluster.access_control();
         let registry = loaded.registry();
         let handle = |request: &registry::Request<'_>| {
-            limits::handle(&registry, request, access == Access::ReadWrite, &loaded.account, self.cluster.memory())
+            limits::handle(&registry, request, write_progress, &loaded.account, self.cluster.memory())
         };
         if authorizer.is_disabled() {
             return handle(&raw_request.as_request(None));

@@ -42,6 +42,14 @@ impl Registry {
             return Err(Error::version_soft_deleted(subject, wanted.number()));
         }
         self.check_writable(subject)?;
+        if self.store.associations().has_subject(subject) {
+            if is_permanent {
+                return Err(Error::subject_has_association(subject));
+            }
+            if !self.store.versions(subject).iter().any(|other| other.is_live() && other.number != version.number) {
+                return Err(Error::no_live_version(subject));
+            }
+        }
         if self.store.referrers(subject, version.number, is_permanent).next().is_some() {
             return Err(Error::referenced(subject, version.number));
         }
@@ -69,6 +77,9 @@ impl Registry {
             return Err(Error::subject_soft_deleted(subject));
         }
         self.check_writable(subject)?;
+        if self.store.associations().has_subject(subject) {
+            return Err(Error::subject_has_association(subject));
+        }
         let all = self.store.versions(subject);
         let versions: Vec<&Version> = all.iter().filter(|version| is_permanent || version.is_live()).collect();
         for version in &versions {
@@ -92,6 +103,26 @@ impl Registry {
         }
         let numbers = list(versions.iter().map(|version| version.number));
         Ok(plan.into_outcome(&self.store, Response::json(numbers)))
+    }
+
+    /// Permanently deletes subjects, whether or not they are soft-deleted. They may refer to each other.
+    pub(crate) fn purge_subjects(&self, subjects: &[&str], plan: &mut WritePlan) -> Result<(), Error> {
+        for subject in subjects {
+            let versions = self.store.versions(subject);
+            // Other registries expect a soft deletion first.
+            versions
+                .last()
+                .into_iter()
+                .for_each(|last| plan.write(topic_records::delete_subject(subject, last.number)));
+            for version in versions.iter().rev() {
+                if self.store.referrers(subject, version.number, true).any(|(other, _)| !subjects.contains(&other)) {
+                    return Err(Error::referenced(subject, version.number));
+                }
+                plan.remove_version(&self.store, subject, version.number);
+            }
+            self.delete_settings(subject, plan);
+        }
+        Ok(())
     }
 
     /// Deletes a subject's mode and config. Called when its last version is removed.

@@ -93,10 +93,35 @@ impl Error {
         Error::new(40409, format!("Subject '{subject}' does not have subject-level mode configured"))
     }
 
+    pub(crate) fn association_not_found(resource_id: &str) -> Error {
+        Error::new(40410, format!("Association for '{resource_id}' not found."))
+    }
+
     pub(crate) fn incompatible(subject: &str, messages: &[String]) -> Error {
         let details = messages.join(", ");
         let message = "Schema being registered is incompatible with an earlier schema for subject";
         Error::new(40901, format!("{message} \"{subject}\", details: [{details}]"))
+    }
+
+    pub(crate) fn resource_has_association(association_type: &str, name: &str) -> Error {
+        Error::new(40903, format!("An association of type '{association_type}' already exists for resource '{name}'"))
+    }
+
+    pub(crate) fn subject_has_association(subject: &str) -> Error {
+        Error::new(40904, format!("An association already exists for subject '{subject}'"))
+    }
+
+    pub(crate) fn subject_has_strong_association(subject: &str) -> Error {
+        Error::new(40905, format!("A strong association already exists for subject '{subject}'"))
+    }
+
+    pub(crate) fn no_live_version(subject: &str) -> Error {
+        Error::new(40907, format!("No active (non-deleted) version exists for subject '{subject}'"))
+    }
+
+    pub(crate) fn association_frozen(association_type: &str, subject: &str) -> Error {
+        // The doubled space matches Confluent's message.
+        Error::new(40908, format!("The association of type  '{association_type}' is frozen for subject '{subject}'"))
     }
 
     pub(crate) fn invalid_schema(reason: &str) -> Error {
@@ -159,5 +184,12 @@ impl Error {
 
     pub(crate) fn context_not_empty(context: &str) -> Error {
         Error::new(42211, format!("The specified context '{context}' is not empty."))
+    }
+
+    pub(crate) fn invalid_association(property: &str, detail: &str) -> Error {
+        Error::new(
+            42212,
+            format!("The association specified an invalid value for property: '{property}', detail: {detail}"),
+        )
     }
 }

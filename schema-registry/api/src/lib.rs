@@ -6,6 +6,7 @@
 //! time: it appends the records, waits for them to be committed and applies them, and only then responds and starts
 //! the next write.
 
+mod associations;
 mod compatibility;
 mod config;
 mod config_endpoints;
@@ -39,6 +40,7 @@ mod write_plan;
 
 use std::sync::Arc;
 
+pub use associations::Progress;
 pub use config::{CompatibilityLevel, UnknownLevel};
 pub use http::{MEDIA_TYPE, Request, Response};
 pub use permissions::{Operation, Permission};
@@ -53,11 +55,21 @@ use store::Store;
 use stored_schema::Guid;
 use subject::normalized;
 
+/// The maximum combined size of the items in one list response.
+const LIST_MAX_BYTES: usize = 64 * 1024 * 1024;
+
 /// Whether `request` sets or deletes a mode.
 pub fn changes_mode(request: &Request<'_>) -> bool {
     let is_mode_change =
         |parsed: ParsedRequest| matches!(parsed.route, Route::PutMode { .. } | Route::DeleteMode { .. });
     ["PUT", "DELETE"].contains(&request.method) && ParsedRequest::parse(request).is_ok_and(is_mode_change)
+}
+
+/// Whether `request` may create or update associations.
+pub fn writes_associations(request: &Request<'_>) -> bool {
+    let is_write =
+        |parsed: ParsedRequest| matches!(parsed.route, Route::PutAssociations { .. } | Route::BatchMutateAssociations);
+    ["POST", "PUT"].contains(&request.method) && ParsedRequest::parse(request).is_ok_and(is_write)
 }
 
 /// The operator's settings for the registry.
@@ -74,8 +86,8 @@ pub struct Settings {
 pub struct MemoryLimits {
     /// The maximum increase of [`Registry::retained_bytes`]. Deletions and reads are exempt.
     pub growth_bytes: usize,
-    /// The maximum size of the schemas in one response to `GET /schemas`. The error for a larger response suggests a
-    /// page size.
+    /// The maximum size of the schemas or associations in one list response. The error for a larger response suggests
+    /// a page size.
     pub list_bytes: usize,
 }
 
@@ -105,6 +117,14 @@ pub enum Outcome {
         records: Vec<Record>,
         /// The response to send after the commit.
         response: Response,
+    },
+    /// The records must be written as for `Write`. Once they are applied, the broker must check the request's permissions
+    /// again, and handle it again with `progress`.
+    WriteStep {
+        /// The records to append to `_schemas`. Never empty.
+        records: Vec<Record>,
+        /// The argument for [`Registry::handle_with_limits`].
+        progress: Progress,
     },
     /// The request must be handled by the leader of the `_schemas` partition.
     ForwardToLeader,
@@ -140,7 +160,8 @@ impl Registry {
         self.next_offset
     }
 
-    /// An upper estimate of the heap memory of all subjects, versions and settings. Runs in constant time.
+    /// An upper estimate of the heap memory of all subjects, versions, settings and associations. Runs in constant
+    /// time.
     pub fn retained_bytes(&self) -> usize {
         self.store.retained_bytes()
     }
@@ -163,23 +184,26 @@ impl Registry {
     /// Returns the response to a request, or the records to write first. `is_leader` means that this broker leads the
     /// `_schemas` partition and has applied every record written so far.
     pub fn handle(&self, request: &Request<'_>, is_leader: bool) -> Outcome {
-        self.handle_with_limits(request, is_leader, MemoryLimits::NONE)
+        self.handle_with_limits(request, is_leader, MemoryLimits::NONE, Progress::default())
     }
 
-    /// [`Registry::handle`] for a broker with limited memory.
-    pub fn handle_with_limits(&self, request: &Request<'_>, is_leader: bool, limits: MemoryLimits) -> Outcome {
+    /// [`Registry::handle`] for a broker with limited memory. `progress` is the default, unless the request continues
+    /// after an [`Outcome::WriteStep`].
+    pub fn handle_with_limits(
+        &self,
+        request: &Request<'_>,
+        is_leader: bool,
+        limits: MemoryLimits,
+        progress: Progress,
+    ) -> Outcome {
         let outcome = ParsedRequest::parse(request).and_then(|parsed| {
             request.check_content_type()?;
             let media_type = request.response_type()?;
-            let outcome = self.dispatch(&parsed, request, is_leader, limits)?;
+            let outcome = self.dispatch(&parsed, request, progress, is_leader, limits)?;
             if let Outcome::Write { records, .. } = &outcome
                 && parsed.route.may_grow()
-                && limits.growth_bytes < usize::MAX
             {
-                let needed_bytes = self.store.growth_bytes(records);
-                if needed_bytes > limits.growth_bytes {
-                    return Err(Error::over_memory_limit(needed_bytes, limits.growth_bytes));
-                }
+                self.check_growth(records, limits)?;
             }
             Ok((outcome, media_type))
         });
@@ -188,17 +212,26 @@ impl Registry {
             Ok((Outcome::Write { records, response }, media_type)) => {
                 Outcome::Write { records, response: response.with_media_type(media_type) }
             }
-            Ok((Outcome::ForwardToLeader, _)) => Outcome::ForwardToLeader,
+            Ok((outcome @ (Outcome::WriteStep { .. } | Outcome::ForwardToLeader), _)) => outcome,
             Err(error) => {
                 Outcome::Respond(Response::from(error).with_media_type(request.response_type().unwrap_or(http::JSON)))
             }
         }
     }
 
+    fn check_growth(&self, records: &[Record], limits: MemoryLimits) -> Result<(), Error> {
+        let needed_bytes = if limits.growth_bytes < usize::MAX { self.store.growth_bytes(records) } else { 0 };
+        if needed_bytes > limits.growth_bytes {
+            return Err(Error::over_memory_limit(needed_bytes, limits.growth_bytes));
+        }
+        Ok(())
+    }
+
     fn dispatch(
         &self,
         parsed: &ParsedRequest,
         request: &Request<'_>,
+        progress: Progress,
         is_leader: bool,
         limits: MemoryLimits,
     ) -> Result<Outcome, Error> {
@@ -210,6 +243,10 @@ impl Registry {
             Route::DeleteSubject { subject } => self.delete_subject(&resolve(subject), query),
             Route::DeleteVersion { subject, version } => self.delete_version(&resolve(subject), version, query),
             Route::DeleteContext { context } => self.delete_context(&normalized(context)),
+            Route::PutAssociations { .. } | Route::BatchMutateAssociations => {
+                self.change_associations(parsed, request, progress, limits)
+            }
+            Route::DeleteAssociations { resource_id } => self.delete_associations(resource_id, query),
             Route::PostTags { subject, version } => self.post_tags(&resolve(subject), version, request),
             Route::PutConfig { scope } => self.put_config(&normalized(scope), request),
             Route::DeleteConfig { scope } => self.delete_config(&normalized(scope)),
@@ -221,10 +258,7 @@ impl Registry {
 
     fn read(&self, parsed: &ParsedRequest, request: &Request<'_>, limits: MemoryLimits) -> Result<Response, Error> {
         let query = &parsed.query;
-        let lists_associations = matches!(parsed.route, Route::Schemas | Route::Associations);
-        if lists_associations && query.all("lifecycle").any(|value| !["STRONG", "WEAK", "NONE"].contains(&value)) {
-            return Err(Error::not_found());
-        }
+        let list_bytes = limits.list_bytes.min(LIST_MAX_BYTES);
         let resolve = |subject: &str| self.resolve_alias(&normalized(subject));
         match &parsed.route {
             Route::Root => Ok(Response::json("{}".to_owned())),
@@ -233,9 +267,10 @@ impl Registry {
             Route::ServerVersion => Ok(Response::server_version()),
             Route::Deployment => Ok(Response::json(r#"{"attributes":[]}"#.to_owned())),
             Route::Methods { allowed } => Ok(Response::text(allowed.clone())),
-            Route::Associations => Ok(Response::json("[]".to_owned())),
+            Route::Associations { selector } => self.get_associations(selector, query, request, list_bytes),
+            Route::BatchGetAssociations => self.batch_get_associations(query, request, list_bytes),
             Route::Contexts => self.list_contexts(query),
-            Route::Schemas => self.list_schemas(parsed, request, limits.list_bytes),
+            Route::Schemas => self.list_schemas(parsed, request, list_bytes),
             Route::SchemaById { id, part } => self.get_by_id(*id, *part, parsed, request),
             Route::SchemaByGuid { guid, part } => self.get_by_guid(guid, *part, query, request),
             Route::Subjects => self.list_subjects(parsed, request),

@@ -14,9 +14,6 @@ use crate::store::Version;
 use crate::subject::{DEFAULT_CONTEXT, WILDCARD_CONTEXT, has_prefix, qualify_relative_to};
 use crate::version_response::VersionView;
 
-/// The maximum combined size of the schemas in one list response.
-const LIST_MAX_BYTES: usize = 64 * 1024 * 1024;
-
 impl Registry {
     /// `GET /contexts`
     pub(crate) fn list_contexts(&self, query: &Query) -> Result<Response, Error> {
@@ -73,14 +70,14 @@ impl Registry {
             let rules = version.definition.rules.as_ref();
             rule_type.is_none_or(|rule_type| rules.is_some_and(|rules| rules.has_type(rule_type)))
         };
-        // Ottla does not support associations between subjects and topics. A filter on associations therefore matches
-        // nothing, unless it is `lifecycle=NONE`, which selects the subjects without an association.
-        let wants_associations =
-            ["resourceType", "associationType", "lifecycle"].iter().any(|name| query.get(name).is_some());
-        let is_empty =
-            wants_associations && !query.all("lifecycle").any(|lifecycle| lifecycle.eq_ignore_ascii_case("NONE"));
+        if query.all("lifecycle").any(|value| !["STRONG", "WEAK", "NONE"].contains(&value)) {
+            return Err(Error::not_found());
+        }
+        let associations = |name: &str| self.listed_associations(name, query, request);
         let subjects = self.store.subjects().filter(|(name, _)| {
-            !is_empty && (has_prefix(name, prefix) || aliases.contains_key(&***name)) && request.is_visible(name)
+            (has_prefix(name, prefix) || aliases.contains_key(&***name))
+                && request.is_visible(name)
+                && associations(name).is_some()
         });
         let versions = subjects.flat_map(|(name, versions)| {
             let shown = versions.iter().filter(move |version| with_deleted || version.is_live());
@@ -97,7 +94,11 @@ impl Registry {
             let aliases = aliases.get(&***name).into_iter().flatten().map(|alias| alias.len());
             name.len() + version.definition.retained_bytes() + aliases.sum::<usize>()
         };
-        let (bytes, max_bytes) = (versions.iter().map(entry_bytes).sum::<usize>(), max_bytes.min(LIST_MAX_BYTES));
+        // Every version repeats the associations of its subject.
+        let association_bytes = versions.chunk_by(|(one, _), (other, _)| one == other).map(|of_subject| {
+            of_subject.len() * associations(of_subject[0].0).iter().flatten().map(String::len).sum::<usize>()
+        });
+        let bytes = versions.iter().map(entry_bytes).chain(association_bytes).sum::<usize>();
         if bytes > max_bytes && versions.len() > 1 {
             let limit = (versions.len() * max_bytes / bytes).max(1);
             return Err(Error::bad_request(&format!(
@@ -107,7 +108,8 @@ impl Registry {
         }
         let schemas = versions.into_iter().map(|(name, version)| {
             let aliases = aliases.get(&**name).map_or(&[][..], Vec::as_slice);
-            VersionView::stored(name, version).json(&version.definition.text, request, aliases)
+            let associations = associations(name).unwrap_or_default();
+            VersionView::stored(name, version).json(&version.definition.text, request, aliases, &associations)
         });
         Ok(Response::json(list(schemas)))
     }

@@ -52,9 +52,14 @@ impl Registry {
             | Route::ServerVersion
             | Route::Deployment
             | Route::Methods { .. }
-            | Route::Associations
+            | Route::Associations { .. }
+            | Route::BatchGetAssociations
             | Route::Contexts => Vec::new(),
             Route::Schemas | Route::Subjects => Vec::new(),
+            // `body_permissions` covers these.
+            Route::PutAssociations { .. } | Route::BatchMutateAssociations | Route::DeleteAssociations { .. } => {
+                Vec::new()
+            }
             Route::SchemaById { part: Subresource::Subjects | Subresource::Versions, .. } => Vec::new(),
             Route::SchemaById { id, .. } => {
                 self.read_permission_for_id(self.version_for_id(*id, &self.id_subject(parsed)))
@@ -84,27 +89,39 @@ impl Registry {
     /// All subjects of a context share one ID space. Choosing a schema's ID, or setting a mode that lets clients choose
     /// IDs, therefore requires registry-wide permission.
     pub(crate) fn body_permissions(&self, parsed: &ParsedRequest, body: &[u8]) -> Vec<Permission> {
-        let on_registry = |operation| Permission { operation, subjects: Vec::new() };
         let subject = match &parsed.route {
             Route::Register { subject } | Route::Lookup { subject } | Route::Compatibility { subject, .. } => subject,
             Route::PutMode { .. } if requested_mode(body).is_some_and(Mode::is_import_or_forward) => {
                 return vec![on_registry(Operation::WriteConfig)];
             }
+            Route::PutAssociations { .. } | Route::BatchMutateAssociations | Route::DeleteAssociations { .. } => {
+                return self.association_permissions(parsed, body);
+            }
             _ => return Vec::new(),
         };
         let Ok(submission) = Submission::read(body) else { return Vec::new() };
-        let parent = self.resolve_alias(&normalized(subject));
+        let is_registration = matches!(parsed.route, Route::Register { .. });
+        self.submission_permissions(&self.resolve_alias(&normalized(subject)), &submission, is_registration)
+    }
+
+    /// Returns the permissions that a schema submitted for `parent` requires, besides those on that subject.
+    pub(crate) fn submission_permissions(
+        &self,
+        parent: &str,
+        submission: &Submission,
+        is_registration: bool,
+    ) -> Vec<Permission> {
         // Referenced schemas can be read through the referring schema, so they require read permission.
         let permission = |subject: &str| Permission {
             operation: Operation::Read,
-            subjects: vec![qualify_relative_to(&parent, subject)],
+            subjects: vec![qualify_relative_to(parent, subject)],
         };
         let mut permissions: Vec<Permission> =
             submission.references.iter().map(|reference| permission(&reference.subject)).collect();
         // Registering a schema under an explicit ID needs registry-wide permission. That is possible only in the IMPORT
         // and FORWARD modes. Those modes reject a schema without an ID, so such a request needs no extra check.
-        let imports = submission.id.is_some() && self.effective_mode(&parent).is_import_or_forward();
-        if imports && matches!(parsed.route, Route::Register { .. }) {
+        let imports = submission.id.is_some() && self.effective_mode(parent).is_import_or_forward();
+        if imports && is_registration {
             permissions.push(on_registry(Operation::Write));
         }
         permissions
@@ -118,6 +135,10 @@ impl Registry {
         subjects.dedup();
         if subjects.is_empty() { Vec::new() } else { vec![Permission { operation: Operation::Read, subjects }] }
     }
+}
+
+fn on_registry(operation: Operation) -> Permission {
+    Permission { operation, subjects: Vec::new() }
 }
 
 /// The mode that a request sets.

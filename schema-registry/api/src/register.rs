@@ -25,9 +25,9 @@ const NUMBER_MAX: u32 = i32::MAX.cast_unsigned();
 /// The query options of a registration.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct RegisterOptions {
-    normalize: bool,
+    pub(crate) normalize: bool,
     /// Skips the compatibility check.
-    force: bool,
+    pub(crate) force: bool,
 }
 
 impl Registry {

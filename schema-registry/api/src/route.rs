@@ -1,5 +1,6 @@
 //! Maps the method and path of a request to a route.
 
+use crate::associations::Selector;
 use crate::error::Error;
 use crate::http::Request;
 use crate::query::{Query, decode_or_reject};
@@ -30,8 +31,18 @@ pub(crate) enum Route {
     Methods {
         allowed: String,
     },
-    /// Associations between subjects and topics. Always empty, so clients fall back to the topic name.
-    Associations,
+    Associations {
+        selector: Selector,
+    },
+    BatchGetAssociations,
+    /// Creates associations or, if the path has a resource ID, creates or updates them.
+    PutAssociations {
+        resource_id: Option<String>,
+    },
+    BatchMutateAssociations,
+    DeleteAssociations {
+        resource_id: String,
+    },
     Contexts,
     DeleteContext {
         context: String,
@@ -117,6 +128,9 @@ impl Route {
             Route::DeleteSubject { .. }
                 | Route::DeleteVersion { .. }
                 | Route::DeleteContext { .. }
+                | Route::DeleteAssociations { .. }
+                | Route::PutAssociations { .. }
+                | Route::BatchMutateAssociations
                 | Route::PostTags { .. }
                 | Route::PutConfig { .. }
                 | Route::DeleteConfig { .. }
@@ -131,6 +145,8 @@ impl Route {
 pub(crate) struct ParsedRequest {
     pub(crate) route: Route,
     pub(crate) query: Query,
+    /// The context that the path starts with, if any.
+    pub(crate) path_scope: Option<String>,
     /// The context-qualified `subject` parameter of a lookup by ID. Empty if absent.
     pub(crate) id_subject: String,
     /// The subject prefix of a list request. `None` if the request names neither a prefix nor a context.
@@ -177,7 +193,7 @@ impl ParsedRequest {
             (None, None) => None,
             (subject_prefix, _) => Some(in_context(subject_prefix.unwrap_or_default())),
         };
-        Ok(ParsedRequest { route, query, id_subject, subject_prefix })
+        Ok(ParsedRequest { route, query, path_scope: scope, id_subject, subject_prefix })
     }
 }
 
@@ -203,9 +219,21 @@ fn route(method: &str, context: &str, segments: &[&str]) -> Result<Route, Error>
     match segments {
         [] => select_method(method, &[("GET", Route::Root), ("POST", Route::Root)]),
         ["contexts"] => select_method(method, &[("GET", Route::Contexts)]),
-        ["associations", "subjects", _] | ["associations", "resources", _] | ["associations", "resources", _, _] => {
-            // Attempts to create an association get 404 rather than 405.
-            select_method(method, &[("GET", Route::Associations)]).map_err(|_| Error::not_found())
+        ["associations"] => select_method(method, &[("POST", Route::PutAssociations { resource_id: None })]),
+        ["associations:batchGet"] => select_method(method, &[("POST", Route::BatchGetAssociations)]),
+        ["associations:batchMutate"] => select_method(method, &[("POST", Route::BatchMutateAssociations)]),
+        ["associations", "subjects", subject] => {
+            select_method(method, &[("GET", Route::Associations { selector: Selector::Subject(qualify(subject)) })])
+        }
+        ["associations", "resources", id] => {
+            let get = Route::Associations { selector: Selector::ResourceId((*id).to_owned()) };
+            let put = Route::PutAssociations { resource_id: Some((*id).to_owned()) };
+            let delete = Route::DeleteAssociations { resource_id: (*id).to_owned() };
+            select_method(method, &[("GET", get), ("PUT", put), ("DELETE", delete)])
+        }
+        ["associations", "resources", namespace, name] => {
+            let selector = Selector::ResourceName { namespace: (*namespace).to_owned(), name: (*name).to_owned() };
+            select_method(method, &[("GET", Route::Associations { selector })])
         }
         ["v1", "metadata", "id"] => select_method(method, &[("GET", Route::ClusterId)]),
         ["v1", "metadata", "deployment"] => select_method(method, &[("GET", Route::Deployment)]),

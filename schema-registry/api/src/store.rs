@@ -1,5 +1,5 @@
-//! The registry state built from the schemas topic: subjects, versions, configs and modes. It changes only by applying
-//! that topic's records.
+//! The registry state built from the schemas topic: subjects, versions, configs, modes and associations. It changes
+//! only by applying that topic's records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -9,6 +9,7 @@ use schemas::allocation_bytes;
 use schemas::json_parser::Value;
 
 use crate::Record;
+use crate::associations::AssociationIndex;
 use crate::config::{Config, Mode};
 use crate::context::{Context, IdUser};
 use crate::heap_size::{table_entry_bytes, text_bytes, tree_entry_bytes, tree_root_bytes};
@@ -62,6 +63,7 @@ pub(crate) struct Store {
     named_contexts: BTreeSet<String>,
     configs: BTreeMap<String, Config>,
     modes: BTreeMap<String, Mode>,
+    associations: AssociationIndex,
     /// For each referenced version, the versions that refer to it.
     referrers: HashMap<SubjectVersion<String>, BTreeSet<SubjectVersion<Arc<str>>>>,
     /// The raw bytes of live record keys that other registries serialized differently from Ottla. Compaction compares
@@ -70,7 +72,7 @@ pub(crate) struct Store {
     /// Incremented whenever a schema reference may resolve to a different schema than before, to invalidate the cache
     /// of parsed schemas.
     generation: u64,
-    /// An upper estimate of the memory of all entries.
+    /// An upper estimate of the memory of all entries except associations.
     entries_bytes: usize,
 }
 
@@ -121,6 +123,7 @@ impl Store {
                     None => self.entries_bytes -= if self.named_contexts.remove(&context) { bytes } else { 0 },
                 }
             }
+            Key::Association(key) => self.associations.apply(*key, fields, timestamp_ms),
             Key::LastId { scope } => {
                 self.context_mut(QualifiedName::parse(&scope).context).apply(fields.map(read_ids).unwrap_or_default());
             }
@@ -349,7 +352,7 @@ impl Store {
 
     /// An upper estimate of the heap memory that the store uses.
     pub(crate) fn retained_bytes(&self) -> usize {
-        Store::BASE_BYTES + self.entries_bytes
+        Store::BASE_BYTES + self.entries_bytes + self.associations.retained_bytes()
     }
 
     /// Builds a store from only these records.
@@ -373,7 +376,7 @@ impl Store {
             subject + shared.map(|definition| definition.retained_bytes()).sum::<usize>()
         });
         let present = configs.chain(modes).chain(contexts.map(|name| Context::base_bytes(name))).chain(subjects);
-        added.entries_bytes.saturating_sub(present.sum())
+        added.entries_bytes.saturating_sub(present.sum()) + self.associations.growth_bytes(&added.associations)
     }
 }
 
@@ -476,6 +479,10 @@ impl Store {
         let foreign = self.foreign_keys.get(key).into_iter().flatten();
         let foreign = foreign.map(|encoding| Record { key: encoding.clone(), value: None });
         std::iter::once(key.tombstone()).chain(foreign).collect()
+    }
+
+    pub(crate) fn associations(&self) -> &AssociationIndex {
+        &self.associations
     }
 
     pub(crate) fn generation(&self) -> u64 {

@@ -71,8 +71,10 @@ pub(crate) fn check_metadata_and_rules_size(bytes: usize) -> Result<(), Error> {
 
 impl Submission {
     pub(crate) fn read(bytes: &[u8]) -> Result<Submission, Error> {
-        let body = parse_body(bytes)?;
-        let fields = Fields::from_value(&body, "the body")?;
+        Submission::from_fields(Fields::from_value(&parse_body(bytes)?, "the body")?)
+    }
+
+    pub(crate) fn from_fields(fields: Fields<'_>) -> Result<Submission, Error> {
         let tags = TagChanges::read(fields, "schemaTagsToAdd", "schemaTagsToRemove")?;
         let rules = fields.object("ruleSet")?.map(RuleSet::read).transpose()?.filter(|rules| !rules.is_empty());
         rules.as_ref().map_or(Ok(()), RuleSet::check)?;

@@ -4,6 +4,7 @@
 use schemas::json_parser::Value;
 
 use crate::Record;
+use crate::associations::AssociationKey;
 use crate::config::{Config, Mode};
 use crate::context::IdRecord;
 use crate::data_contract_rules::RuleSet;
@@ -34,6 +35,7 @@ pub(crate) enum Key {
     Context {
         context: String,
     },
+    Association(Box<AssociationKey>),
     /// The highest ID assigned in a context, stored in case no remaining schema has that ID. The record uses the NOOP
     /// key type, which other registries write to find the end of the topic and otherwise ignore.
     LastId {
@@ -58,6 +60,7 @@ impl Key {
             "DELETE_SUBJECT" => Key::DeleteSubject { subject: scope },
             "CLEAR_SUBJECT" => Key::ClearSubject { scope },
             "CONTEXT" => Key::Context { context: fields.text("context").ok()?? },
+            "ASSOC" => Key::Association(Box::new(AssociationKey::read(fields, scope)?)),
             "NOOP" if subject.is_some() => Key::LastId { scope },
             _ => return None,
         })
@@ -79,6 +82,9 @@ impl Key {
             }
             Key::Context { context } => {
                 object.text("keytype", "CONTEXT").text("tenant", "default").text("context", context).value("magic", 0)
+            }
+            Key::Association(key) => {
+                key.write(object.text("keytype", "ASSOC").text("tenant", "default")).value("magic", 0)
             }
             Key::LastId { scope } => {
                 let scope = schemas::json_parser::Quoted(scope);

@@ -53,14 +53,14 @@ impl VersionView {
     }
 
     /// Serializes the version with its fields in the same order as Confluent Schema Registry.
-    pub(crate) fn json(&self, text: &str, request: &Request<'_>, aliases: &[&str]) -> String {
+    pub(crate) fn json(&self, text: &str, request: &Request<'_>, aliases: &[&str], associations: &[String]) -> String {
         let definition = &self.definition;
         let mut object = ObjectBuilder::new();
         object.text("subject", &self.subject).value("version", self.version).value("id", self.id);
         self.write_type(object.value("guid", Quoted(&definition.guid.to_string())), request);
         object.list("references", &definition.references).optional("metadata", definition.metadata.as_ref());
         self.write_record(object.text("schema", text).list("schemaTags", &self.tags));
-        object.list("aliases", aliases.iter().map(|alias| Quoted(alias)));
+        object.list("aliases", aliases.iter().map(|alias| Quoted(alias))).list("associations", associations);
         object.optional("ruleSet", definition.rules.as_ref()).finish()
     }
 
@@ -112,6 +112,6 @@ impl Registry {
         request: &Request<'_>,
         format: Option<&str>,
     ) -> Result<Response, Error> {
-        Ok(Response::json(view.json(&self.formatted(view, format)?, request, &[])))
+        Ok(Response::json(view.json(&self.formatted(view, format)?, request, &[], &[])))
     }
 }

@@ -43,13 +43,21 @@ impl WritePlan {
         self.removed_versions.push((subject.to_owned(), version));
     }
 
+    pub(crate) fn records(&self) -> &[Record] {
+        &self.records
+    }
+
+    pub(crate) fn into_outcome(self, store: &Store, response: Response) -> Outcome {
+        match self.records.is_empty() {
+            true => Outcome::Respond(response),
+            false => Outcome::Write { records: self.into_records(store), response },
+        }
+    }
+
     /// Finishes the plan. If the removed versions include the last record of a context's highest schema ID, compaction
     /// would lose that ID and it could be reused for another schema. The plan then gets an extra record that stores the
     /// ID.
-    pub(crate) fn into_outcome(mut self, store: &Store, response: Response) -> Outcome {
-        if self.records.is_empty() {
-            return Outcome::Respond(response);
-        }
+    pub(crate) fn into_records(mut self, store: &Store) -> Vec<Record> {
         let mut scopes: Vec<String> =
             self.removed_versions.iter().map(|(subject, _)| QualifiedName::parse(subject).scope()).collect();
         scopes.sort_unstable();
@@ -63,6 +71,6 @@ impl WritePlan {
                 self.records.insert(0, topic_records::ids(&scope, context.id_record()));
             }
         }
-        Outcome::Write { records: self.records, response }
+        self.records
     }
 }

@@ -2,9 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use registry::{CompatibilityLevel, MemoryLimits, Outcome, Registry, Request, Response, SchemaId, Settings};
+use registry::{CompatibilityLevel, MemoryLimits, Registry, Request, Response, SchemaId, Settings};
 use schemas::json_parser::Quoted;
 use test_support::allocator::{CountingAllocator, Scope};
+use test_support::fuzz::registry::handle_and_apply;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_block_bytes(schemas::allocation_bytes);
@@ -22,16 +23,7 @@ fn send_with_limits(registry: &mut Registry, line: &str, body: &str, limits: Mem
     let (accept, content_type, body) = (None, None, body.as_bytes());
     let request =
         Request { method, path, query, accept, content_type, accepts_unknown_properties: false, body, may_read: None };
-    match registry.handle_with_limits(&request, true, limits) {
-        Outcome::Respond(response) => response,
-        Outcome::Write { records, response } => {
-            for record in records {
-                registry.apply(registry.next_offset(), 0, &record.key, record.value.as_deref());
-            }
-            response
-        }
-        Outcome::ForwardToLeader => panic!("{line} was not handled by the leader"),
-    }
+    handle_and_apply(registry, &request, limits, drop)
 }
 
 fn send(registry: &mut Registry, line: &str, body: &str) {
@@ -63,7 +55,7 @@ fn rules(count: usize) -> String {
 }
 
 /// Each function builds the nth request that adds one kind of registry state, such as a schema, a context or a mode.
-const WRITES: [fn(usize) -> (String, String); 8] = [
+const WRITES: [fn(usize) -> (String, String); 10] = [
     |at| (format!("POST /subjects/s{at}/versions"), titled_schema_body(at, "")),
     |at| (format!("POST /subjects/s{at}/versions"), titled_schema_body(0, "")),
     |at| ("POST /subjects/s/versions?force=true".to_owned(), titled_schema_body(at, "")),
@@ -85,7 +77,17 @@ const WRITES: [fn(usize) -> (String, String); 8] = [
         )
     },
     |at| (format!("PUT /mode/s{at}"), r#"{"mode":"READONLY"}"#.to_owned()),
+    |at| match at {
+        0 => ("POST /subjects/shared/versions".to_owned(), titled_schema_body(0, "")),
+        _ => association_request(at, r#""subject":"shared""#),
+    },
+    |at| association_request(at, &format!(r#""schema":{}"#, titled_schema_body(at, ""))),
 ];
+
+fn association_request(at: usize, association: &str) -> (String, String) {
+    let body = format!(r#"{{"resourceName":"t{at}","resourceNamespace":"n","associations":[{{{association}}}]}}"#);
+    (format!("PUT /associations/resources/r{at}"), body)
+}
 
 #[test]
 fn memory_estimate_is_a_close_upper_bound() {
@@ -96,9 +98,11 @@ fn memory_estimate_is_a_close_upper_bound() {
                 send(&mut registry, &line, &body);
             }
             for at in (count - deleted..count).rev() {
-                for line in
-                    [format!("DELETE /subjects/s{at}"), format!("DELETE /subjects/s{at}?permanent={}", at % 8 > 0)]
-                {
+                for line in [
+                    format!("DELETE /associations/resources/r{at}?cascadeLifecycle=true"),
+                    format!("DELETE /subjects/s{at}"),
+                    format!("DELETE /subjects/s{at}?permanent={}", at % 8 > 0),
+                ] {
                     send_with_limits(&mut registry, &line, "", MemoryLimits::NONE);
                 }
             }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use client::Cluster;
 use test_support::binary_under_test::{ottla, ottla_path};
 use test_support::broker_process::BrokerProcess;
+use test_support::http_client::send;
 use test_support::supervisor::Supervisor;
 use test_support::topics::{create_topic, read_values, send_once};
 
@@ -67,6 +68,7 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
         "{report}"
     );
     features(&broker.address, "upgrade --release-version 4.3 --dry-run").unwrap();
+    features(&broker.address, "upgrade --release-version 4.4 --dry-run").unwrap();
     features(&broker.address, "upgrade --feature ottla.metadata.version=9").unwrap_err();
     features(&broker.address, "upgrade --feature ottla.metadata.version=3 --feature streams.version=1").unwrap_err();
     let broker = broker.restart();
@@ -83,6 +85,17 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
 
     fs::remove_file(broker.data_dir().join("ottla-format")).unwrap();
     assert_eq!(state(&broker.restart()), (3, 4), "a lost format file is restored");
+}
+
+#[test]
+fn associations_are_refused_until_the_upgrade_is_finalized() {
+    let broker = start_from(FORMAT_2_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
+    let body = r#"{"resourceName":"t","resourceNamespace":"n","associations":[{"schema":{"schema":"\"int\""}}]}"#;
+    let associate = || send(&broker.registry_address(), "PUT", "/associations/resources/id", body);
+    let refusal = associate();
+    assert!(refusal.status == 422 && refusal.body.contains("upgrade --release-version 4.4"), "{}", refusal.body);
+    features(&broker.address, "upgrade --release-version 4.4").unwrap();
+    assert_eq!(associate().status, 200);
 }
 
 #[test]

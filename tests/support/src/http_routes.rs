@@ -7,9 +7,16 @@ use crate::http_client::{HttpResponse, send};
 const MANUAL_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/console.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 /// The Schema Registry's routes. `*` stands for any name, which need not exist.
-const REGISTRY_ROUTES: [&str; 33] = [
+const REGISTRY_ROUTES: [&str; 40] = [
     "GET /",
+    "POST /associations",
+    "POST /associations:batchGet",
+    "POST /associations:batchMutate",
+    "GET /associations/resources/*",
+    "PUT /associations/resources/*",
+    "DELETE /associations/resources/*",
     "GET /associations/resources/-/*",
+    "GET /associations/subjects/*",
     "GET /config",
     "PUT /config",
     "DELETE /config",

@@ -1,6 +1,7 @@
 //! Test harness that drives a registry and its topic as a broker would.
 
-use registry::{CompatibilityLevel, Outcome, Record, Registry, Request, Settings};
+use registry::{CompatibilityLevel, MemoryLimits, Outcome, Record, Registry, Request, Settings};
+use test_support::fuzz::registry::handle_and_apply;
 
 pub(crate) struct TestRegistry {
     pub(crate) registry: Registry,
@@ -26,9 +27,9 @@ pub(crate) fn compacted(topic: &[Record]) -> Vec<Record> {
     (0..topic.len()).filter(|at| is_last(*at) && topic[*at].value.is_some()).map(|at| topic[at].clone()).collect()
 }
 
-pub(crate) fn handle_request(registry: &Registry, method: &str, url: &str, body: &str, is_leader: bool) -> Outcome {
+pub(crate) fn request<'a>(method: &'a str, url: &'a str, body: &'a str) -> Request<'a> {
     let (path, query) = url.split_once('?').unwrap_or((url, ""));
-    let request = Request {
+    Request {
         method,
         path,
         query,
@@ -37,8 +38,11 @@ pub(crate) fn handle_request(registry: &Registry, method: &str, url: &str, body:
         accepts_unknown_properties: true,
         body: body.as_bytes(),
         may_read: None,
-    };
-    registry.handle(&request, is_leader)
+    }
+}
+
+pub(crate) fn handle_request(registry: &Registry, method: &str, url: &str, body: &str, is_leader: bool) -> Outcome {
+    registry.handle(&request(method, url, body), is_leader)
 }
 
 impl TestRegistry {
@@ -55,19 +59,9 @@ impl TestRegistry {
 
     /// Sends a request, applies its records and returns the response.
     pub(crate) fn send(&mut self, method: &str, url: &str, body: &str) -> (u16, String) {
-        let response = match handle_request(&self.registry, method, url, body, true) {
-            Outcome::Respond(response) => response,
-            Outcome::Write { records, response } => {
-                assert!(!records.is_empty());
-                for record in records {
-                    let offset = self.topic.len().try_into().unwrap();
-                    self.registry.apply(offset, 0, &record.key, record.value.as_deref());
-                    self.topic.push(record);
-                }
-                response
-            }
-            Outcome::ForwardToLeader => panic!("{method} {url} was not handled by the leader"),
-        };
+        let request = request(method, url, body);
+        let response =
+            handle_and_apply(&mut self.registry, &request, MemoryLimits::NONE, |record| self.topic.push(record));
         (response.status, response.body)
     }
 }

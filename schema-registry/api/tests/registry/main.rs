@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod associations;
 mod confluent_replay;
 mod foreign_topics_and_reads;
 mod fuzzed;

@@ -114,3 +114,43 @@ func (c confluent) deserialize(t *testing.T, f format, topic string, value []byt
 	check(t, deserializer.DeserializeInto(topic, value, &decoded))
 	return decoded
 }
+
+// The serializer finds a topic's subject through an association, and a cascading delete removes that subject.
+func TestAssociation(t *testing.T) {
+	c, topic := newConfluent(t), os.Getenv("RUN_ID")+"-go-associated"
+	subject := topic + "-orders"
+	_, err := c.register(subject, shopSchema(t, c, formats[0], "order"))
+	check(t, err)
+	request := schemaregistry.AssociationCreateOrUpdateRequest{
+		ResourceName: topic, ResourceNamespace: "cluster", ResourceID: topic + "-id",
+		Associations: []schemaregistry.AssociationCreateOrUpdateInfo{{Subject: subject}},
+	}
+	_, err = c.CreateAssociation(request)
+	check(t, err)
+	request.Associations[0].Lifecycle = schemaregistry.STRONG
+	_, err = c.CreateAssociation(request)
+	expect(t, 40903, c.errorCode(err))
+	_, err = c.CreateOrUpdateAssociation(request)
+	check(t, err)
+	bySubject, err := c.GetAssociationsBySubject(subject, "topic", []string{"value"}, "STRONG", 0, -1)
+	check(t, err)
+	expect(t, 1, len(bySubject))
+	byID, err := c.GetAssociationsByResourceID(request.ResourceID, "", nil, "", 0, -1)
+	check(t, err)
+	expect(t, bySubject, byID)
+
+	config := avrov2.NewSerializerConfig()
+	config.AutoRegisterSchemas, config.UseLatestVersion = false, true
+	config.SubjectNameStrategyType = serde.AssociatedNameStrategyType
+	serializer, err := avrov2.NewSerializer(c, serde.ValueSerde, config)
+	check(t, err)
+	value, err := serializer.Serialize(topic, &orders(t)[0])
+	check(t, err)
+	expect(t, orders(t)[0], c.deserialize(t, formats[0], topic, value))
+
+	_, err = c.deleteSubject(subject, false)
+	expect(t, 40904, c.errorCode(err))
+	check(t, c.DeleteAssociations(request.ResourceID, "topic", nil, true))
+	_, err = c.versions(subject)
+	expect(t, 40401, c.errorCode(err))
+}

@@ -69,7 +69,21 @@ const deletion = async () => {
   await assertRejected(42206, registry.deleteSubjectVersion(order.references[0].subject, 1))
 }
 
+/** The serializer finds the subject that an association created. The association is frozen, so only a cascading delete removes it. */
+const association = async () => {
+  const topic = `${RUN_ID}-${name}-associated`
+  const resource = { resourceName: topic, resourceNamespace: RUN_ID, resourceId: `${topic}-id` }
+  const definition = { schema: JSON.stringify({ type: 'record', name: 'Id', fields: [{ name: 'id', type: 'int' }] }) }
+  const { associations: [{ subject }] } = await registry.createAssociation({ ...resource, associations: [{ schema: definition }] })
+  assert.equal(subject, `:.${RUN_ID}:${topic}-value`)
+  const value = await new sr.AvroSerializer(connect(), sr.SerdeType.VALUE, { useLatestVersion: true }).serialize(topic, { id: 7 })
+  assert.equal((await new sr.AvroDeserializer(connect(), sr.SerdeType.VALUE, {}).deserialize(topic, value)).id, 7)
+  await assertRejected(40908, registry.deleteAssociations(resource.resourceId, 'topic', ['value'], false))
+  await registry.deleteAssociations(resource.resourceId, 'topic', ['value'], true)
+  await assertRejected(40401, connect().getAllVersions(subject))
+}
+
 /** The Go client registers the type name "Money", not "shop.Money", which this client cannot resolve in the registry's descriptors. */
 const unreadable = ['confluent-kafka-go/protobuf']
 
-module.exports = { name, serialize, deserialize, rejectIncompatible, unreadable, extraTests: { deletion } }
+module.exports = { name, serialize, deserialize, rejectIncompatible, unreadable, extraTests: { deletion, association } }

@@ -19,6 +19,10 @@ from confluent_kafka.schema_registry import (
     header_schema_id_serializer,
 )
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
+from confluent_kafka.schema_registry.common.schema_registry_client import (
+    AssociationCreateOrUpdateInfo,
+    AssociationCreateOrUpdateRequest,
+)
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
@@ -193,6 +197,24 @@ def find_by_guid():
     expect(ORDERS[0] | {"note": None}, apply_serde(format.deserializer(), topic, value, headers))
 
 
+def share_a_subject():
+    """Two topics have weak associations with one subject, under which their serializers register new versions."""
+    format, subject = FORMATS["avro"], f"{RUN}-python-shared"
+    registry.register_schema(subject, format.schema("order"))
+    topics = [f"{RUN}-python.{name}" for name in ("east", "west")]
+    for topic in topics:
+        association = AssociationCreateOrUpdateInfo(subject=subject)
+        registry.create_association(AssociationCreateOrUpdateRequest(topic, "cluster", f"{topic}-id", "topic", [association]))
+        order = ORDERS[0] | {"note": topic}
+        expect(order, apply_serde(format.deserializer(), topic, apply_serde(format.serializer("noted"), topic, order)))
+    expect([1, 2], registry.get_versions(subject))
+    expect([], registry.get_subjects(subject_prefix=f"{RUN}-python."))
+    for topic in topics:
+        assert_rejected(409, 40904, lambda: registry.delete_subject(subject))
+        registry.delete_associations(f"{topic}-id", cascade_lifecycle=True)
+    expect([1, 2], registry.delete_subject(subject))
+
+
 def read(writer, format):
     topic = f"{RUN}-{writer}-{format.name}"
     settings = {"bootstrap.servers": os.environ["BROKER"], "group.id": f"{topic}-python", "auto.offset.reset": "earliest"}
@@ -225,7 +247,8 @@ def phase(name):
         return [check(f"read {format} written by {writer}", read, writer, FORMATS[format]) for writer, format in pairs]
     results = [check(f"write {name}", write, format) for name, format in FORMATS.items()]
     results += [check(f"reject incompatible {name}", reject_incompatible, format) for name, format in FORMATS.items()]
-    return results + [check(action.__name__.replace("_", " "), action) for action in (delete, keep_references, find_by_guid)]
+    actions = (delete, keep_references, find_by_guid, share_a_subject)
+    return results + [check(action.__name__.replace("_", " "), action) for action in actions]
 
 
 if __name__ == "__main__":

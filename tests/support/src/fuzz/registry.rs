@@ -1,10 +1,13 @@
 //! Invariants of the Schema Registry for arbitrary `_schemas` records and requests.
 
-use registry::{Outcome, Registry, Request, Response, Settings};
+use std::mem::take;
+
+use registry::{MemoryLimits, Outcome, Progress, Record, Registry, Request, Response, Settings};
 use schemas::json_parser::Value;
 
 const TOPIC: &str = include_str!("../../../../schema-registry/api/tests/registry/topic.txt");
 const CONVERSATION: &str = include_str!("../../../../schema-registry/api/tests/registry/conversation.txt");
+const ASSOCIATIONS: &str = include_str!("../../../../schema-registry/api/tests/registry/associations.txt");
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
 /// Number of records and of requests in each seed.
 const LINES_PER_SEED: usize = 24;
@@ -15,7 +18,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let is_request = |line: &&str| line.split_once(' ').is_some_and(|(method, _)| METHODS.contains(&method));
     let requests: Vec<&str> = CONVERSATION.lines().filter(is_request).collect();
     let parts = requests.chunks(LINES_PER_SEED).zip(records.chunks(LINES_PER_SEED).cycle());
-    parts.map(|(requests, records)| [records, requests].concat().join("\n").into_bytes()).collect()
+    let parts = parts.map(|(requests, records)| [records, requests].concat());
+    let associations = ASSOCIATIONS
+        .split("\n\n")
+        .map(|scenario| scenario.lines().filter(|line| is_request(line) || line.contains('\t')).collect::<Vec<_>>());
+    parts.chain(associations.filter(|lines| !lines.is_empty())).map(|lines| lines.join("\n").into_bytes()).collect()
 }
 
 /// Applies the records and handles the requests, applying their writes. Returns the number of 200 responses.
@@ -44,7 +51,7 @@ pub fn check(bytes: &[u8]) -> usize {
             may_read: None,
         };
         registry.required_permissions(&request);
-        let response = handle_and_apply(&mut registry, &request);
+        let response = handle_and_apply(&mut registry, &request, MemoryLimits::NONE, |_| {});
         assert!(matches!(response.status, 200..500), "{line}: {response:?}");
         let is_bare = path.ends_with("/schema") || response.body.is_empty();
         assert!(is_bare || Value::parse(&response.body).is_ok(), "{line}: {response:?}");
@@ -53,16 +60,31 @@ pub fn check(bytes: &[u8]) -> usize {
     count
 }
 
-fn handle_and_apply(registry: &mut Registry, request: &Request<'_>) -> Response {
-    match registry.handle(request, true) {
-        Outcome::Respond(response) => response,
-        Outcome::Write { records, response } => {
-            assert!(!records.is_empty());
-            for record in &records {
-                registry.apply(registry.next_offset(), 0, &record.key, record.value.as_deref());
+/// Handles a request as the leader does: applies what it writes, and passes each record to `on_write`.
+pub fn handle_and_apply(
+    registry: &mut Registry,
+    request: &Request<'_>,
+    limits: MemoryLimits,
+    mut on_write: impl FnMut(Record),
+) -> Response {
+    let mut progress = Progress::default();
+    loop {
+        let (records, response) = match registry.handle_with_limits(request, true, limits, take(&mut progress)) {
+            Outcome::Respond(response) => return response,
+            Outcome::Write { records, response } => (records, Some(response)),
+            Outcome::WriteStep { records, progress: next } => {
+                progress = next;
+                (records, None)
             }
-            response
+            Outcome::ForwardToLeader => panic!("the leader must not forward a request: {request:?}"),
+        };
+        assert!(!records.is_empty());
+        for record in records {
+            registry.apply(registry.next_offset(), 0, &record.key, record.value.as_deref());
+            on_write(record);
         }
-        Outcome::ForwardToLeader => panic!("the leader must not forward a request: {request:?}"),
+        if let Some(response) = response {
+            return response;
+        }
     }
 }

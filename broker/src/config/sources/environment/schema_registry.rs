@@ -184,7 +184,7 @@ const RULES: &[(&str, VariableRule)] = &[
     ("SCHEMA_PROVIDERS*", NoEffect("Avro, JSON Schema and Protobuf are built in, and Java plug-ins cannot be loaded")),
     ("SCHEMA_VALIDATE_NEW_SCHEMAS", NoEffect("new schemas are always validated, except in IMPORT mode")),
     ("SCHEMA_CANONICALIZE_ON_CONSUME", NoEffect("stored schemas are served as they were written")),
-    ("ASSOCIATIONS_ENABLE", NoEffect("associations are not supported")),
+    ("ASSOCIATIONS_ENABLE", NoEffect("associations are always enabled")),
     ("ENABLE_STORE_HEALTH_CHECK", NoEffect("the broker's /readyz reports the health of its storage")),
 ];
 
