@@ -19,9 +19,11 @@ pub(crate) const KAFKA_4_4_VERSION: MetadataVersion = MetadataVersion::V3;
 pub(crate) const SHARE_VERSION: &str = "share.version";
 /// The metadata version from which every broker can coordinate share groups.
 pub(crate) const SHARE_GROUPS_VERSION: MetadataVersion = MetadataVersion::V3;
-/// The other features that `kafka-features upgrade --release-version` enables.
-pub(crate) const OTHER_RELEASE_FEATURES: [&str; 3] =
-    ["eligible.leader.replicas.version", SHARE_VERSION, "streams.version"];
+pub(crate) const STREAMS_VERSION: &str = "streams.version";
+/// The metadata version from which every broker can coordinate streams groups.
+pub(crate) const STREAMS_GROUPS_VERSION: MetadataVersion = MetadataVersion::V3;
+/// The features that `kafka-features upgrade --release-version` enables and Ottla does not advertise.
+pub(crate) const OTHER_RELEASE_FEATURES: [&str; 1] = ["eligible.leader.replicas.version"];
 
 pub(crate) struct Feature {
     pub(crate) name: &'static str,
@@ -49,6 +51,8 @@ pub(crate) fn features(finalized: MetadataVersion) -> Vec<Feature> {
         },
         // Level 1 is share groups (KIP-932), and level 2 adds their dead-letter queues (KIP-1191).
         Feature { name: SHARE_VERSION, levels: 0..=2, level: if finalized >= SHARE_GROUPS_VERSION { 2 } else { 0 } },
+        // Streams groups (KIP-1071).
+        Feature { name: STREAMS_VERSION, levels: 0..=1, level: i16::from(finalized >= STREAMS_GROUPS_VERSION) },
         // At level 2, the producer epoch is bumped at the end of every transaction (KIP-890).
         Feature { name: "transaction.version", levels: 0..=2, level: 2 },
     ]

@@ -35,6 +35,7 @@ mod producer;
 mod retry;
 mod share;
 mod socket;
+mod streams_tasks;
 mod topic_partition;
 mod transactional;
 
@@ -60,5 +61,6 @@ pub use producer::{Acks, OutgoingRecord, ProduceAck, Producer};
 pub use retry::Retries;
 pub use share::{AcknowledgeType, AcquiredRecord, ShareConsumer};
 pub use socket::Socket;
+pub use streams_tasks::StreamsInputs;
 pub use topic_partition::TopicPartition;
 pub use transactional::TransactionalProducer;

@@ -78,15 +78,15 @@ await_broker() { # NODE [START_COUNT]
   done
 }
 
-restart_broker() {
-  local start_count
+restart_broker() { # [NODE]
+  local start_count node=${1:-1}
   if [ ${#broker_pids[@]} -gt 0 ]; then
-    { kill -9 "${broker_pids[1]}" && wait "${broker_pids[1]}"; } 2>/dev/null || true
-    start_count=$(grep -c ' INFO ready ' "$broker_dir/out.1.log")
-    launch_broker 1
-    await_broker 1 $((start_count + 1))
+    { kill -9 "${broker_pids[node]}" && wait "${broker_pids[node]}"; } 2>/dev/null || true
+    start_count=$(grep -c ' INFO ready ' "$broker_dir/out.$node.log")
+    launch_broker "$node"
+    await_broker "$node" $((start_count + 1))
   elif [ -n "$broker_dir" ]; then
-    (cd "$root" && cargo xtask oracle kill "$broker_dir" 1 && cargo xtask oracle restart "$broker_dir" 1 --heap 512m) >/dev/null 8>&-
+    (cd "$root" && cargo xtask oracle kill "$broker_dir" "$node" && cargo xtask oracle restart "$broker_dir" "$node" --heap 512m) >/dev/null 8>&-
   else
     echo "$suite: cannot restart $broker: this script did not start it" >&2
     return 1

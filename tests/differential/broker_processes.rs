@@ -18,6 +18,7 @@ const SETTINGS: &[&str] = &[
     "share.coordinator.state.topic.replication.factor=1",
     "share.coordinator.state.topic.min.isr=1",
     "group.initial.rebalance.delay.ms=20",
+    "group.streams.initial.rebalance.delay.ms=0",
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
 ];
@@ -27,6 +28,8 @@ const KAFKA_SETTINGS: &[&str] = &[
     "group.consumer.assignment.interval.ms=0",
     "group.consumer.assignor.offload.enable=false",
     "group.share.assignor.offload.enable=false",
+    "group.streams.assignment.interval.ms=0",
+    "group.streams.assignor.offload.enable=false",
 ];
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -72,15 +72,6 @@ const GENERAL: &[KnownDifference] = &[
         reason: "Ottla supports Confluent's schema validation config keys",
     },
     KnownDifference {
-        scenario: "",
-        api: "",
-        versions: ALL_VERSIONS,
-        path: "[streams.",
-        kafka: "",
-        ottla: "nothing",
-        reason: "Ottla lacks the streams group configs of Kafka 4.4",
-    },
-    KnownDifference {
         scenario: "api_versions: software",
         api: "ApiVersions",
         versions: ALL_VERSIONS,
@@ -96,7 +87,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "features",
         kafka: "",
         ottla: "",
-        reason: "Ottla advertises only the features that it implements, which excludes streams groups and others",
+        reason: "Ottla advertises only the features that it implements",
     },
     KnownDifference {
         scenario: "",

@@ -28,6 +28,7 @@ const CLASSES: &[(&str, &str)] = &[
     ("producer-perf-test", "org.apache.kafka.tools.ProducerPerformance"),
     ("reassign-partitions", "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"),
     ("share-groups", "org.apache.kafka.tools.consumer.group.ShareGroupCommand"),
+    ("streams-groups", "org.apache.kafka.tools.streams.StreamsGroupCommand"),
     ("storage", "kafka.tools.StorageTool"),
     ("topics", "org.apache.kafka.tools.TopicCommand"),
     ("transactions", "org.apache.kafka.tools.TransactionsCommand"),

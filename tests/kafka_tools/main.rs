@@ -14,6 +14,7 @@ mod internal_topics;
 mod normalize;
 mod secured;
 mod storage_format;
+mod streams_groups;
 mod transactions;
 mod verifiable;
 
@@ -108,6 +109,7 @@ fn directories() -> TempDir {
 fn run_all_scripts(mut run: impl FnMut(&Step<'_>, &[String]) -> ToolOutput) -> Vec<(String, ToolOutput)> {
     let mut outputs = run_script(&["broker"], command_lines::COMMAND_LINES, &mut run);
     outputs.extend(run_script(secured::BROKER_ARGS, secured::COMMAND_LINES, &mut run));
+    outputs.extend(run_script(streams_groups::BROKER_ARGS, streams_groups::COMMAND_LINES, &mut run));
     outputs
 }
 
@@ -129,6 +131,10 @@ fn run_script(
         }
         if step.tool == "consumers" {
             members.add_consumers(&broker.address, step.arguments);
+            continue;
+        }
+        if step.tool == "streams-member" {
+            streams_groups::run_member(&broker.address, step.arguments);
             continue;
         }
         if step.tool == "transaction" {

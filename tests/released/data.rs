@@ -12,6 +12,7 @@ mod sample;
 mod settings;
 mod share_groups;
 mod state_listing;
+mod streams_groups;
 mod three_nodes;
 
 use std::fs;

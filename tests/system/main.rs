@@ -35,5 +35,6 @@ mod security;
 mod share_dead_letters;
 mod share_groups;
 mod share_limits;
+mod streams_groups;
 mod total_retention;
 mod transactions;

@@ -19,6 +19,7 @@ use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol}
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
+use test_support::streams_member::StreamsMember;
 use test_support::topics::{create_topic, now_ms, record};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
@@ -273,6 +274,7 @@ async fn exercise_groups_and_admin(cluster: &Cluster, mut member: GroupConsumer)
     member.next(DEADLINE).await.unwrap().expect("a record of another topic");
     member.commit().await.unwrap();
     member.leave().await.unwrap();
+    StreamsMember::new("one").heartbeat(cluster).await;
     let connection = cluster.any().await.unwrap();
     let add_partitions = CreatePartitionsTopic { name: "small".into(), count: 2, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![add_partitions], timeout_ms: 10_000, validate_only: false };

@@ -26,6 +26,7 @@ pub(crate) use dynamic::describe::{
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
 pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings};
+pub(crate) use dynamic::streams_group::streams_settings;
 pub(crate) use dynamic::validate::{
     BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
 };

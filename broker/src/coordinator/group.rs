@@ -187,6 +187,9 @@ fn log_rebalance(event: &RebalanceEvent) {
         RebalanceStage::ShareEpochBumped(reason) => {
             info!(group, epoch, members, reason = reason.to_string(), "share group rebalance started");
         }
+        RebalanceStage::StreamsEpochBumped(reason) => {
+            info!(group, epoch, members, reason = reason.to_string(), "streams group rebalance started");
+        }
     }
 }
 

@@ -82,7 +82,10 @@ impl MemoryProfile {
                 &["groups", "topics", "partitions"],
                 StateUsage::Offsets,
             ),
-            DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY | ShareGroupDescribeRequest::KEY => {
+            DescribeGroupsRequest::KEY
+            | ConsumerGroupDescribeRequest::KEY
+            | ShareGroupDescribeRequest::KEY
+            | StreamsGroupDescribeRequest::KEY => {
                 paged(&["groups", "group_ids"], &["groups"], StateUsage::PerEntity(StateKind::Groups))
             }
             DescribeShareGroupOffsetsRequest::KEY => {

@@ -3,9 +3,9 @@
 //! v1 adds upgrade types and `validate_only`. v2 has one result for all features (KIP-1022).
 //!
 //! Raising `ottla.metadata.version` finalizes an upgrade. So does an upgrade to Kafka 4.3's or 4.4's
-//! `metadata.version`, which is how Kafka's operators finalize, and enabling `share.version`. Every other feature has a
-//! single fixed level (`features.rs`): a request for that level is a no-op, and any other update is rejected, with Kafka's
-//! message where Kafka would also reject it.
+//! `metadata.version`, which is how Kafka's operators finalize, and enabling `share.version` or `streams.version`. Every
+//! other feature has a single fixed level (`features.rs`): a request for that level is a no-op, and any other update is
+//! rejected, with Kafka's message where Kafka would also reject it.
 
 use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;
@@ -18,7 +18,7 @@ use tracing::info;
 use crate::context::Context;
 use crate::features::{
     Feature, KAFKA_METADATA_LEVELS, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION,
-    SHARE_GROUPS_VERSION, SHARE_VERSION, features,
+    SHARE_GROUPS_VERSION, SHARE_VERSION, STREAMS_GROUPS_VERSION, STREAMS_VERSION, features,
 };
 
 const UPGRADE: i8 = 1;
@@ -70,17 +70,20 @@ fn target_version(updates: &[FeatureUpdateKey]) -> Option<(&FeatureUpdateKey, Me
     let explicit = explicit.map(|update| (update, MetadataVersion(update.max_version_level.cast_unsigned())));
     let release = updates.iter().find(|update| is_release_upgrade(update));
     let named = explicit.or(release.map(|update| (update, MetadataVersion::LATEST)));
-    let share = updates.iter().find(|update| is_share_upgrade(update)).map(|update| (update, SHARE_GROUPS_VERSION));
-    share.into_iter().chain(named).max_by_key(|(_, version)| *version)
+    let group_types = updates.iter().filter_map(|update| Some((update, group_type_version(update)?)));
+    group_types.chain(named).max_by_key(|(_, version)| *version)
 }
 
 fn is_release_upgrade(update: &FeatureUpdateKey) -> bool {
     KAFKA_METADATA_LEVELS.into_iter().any(|level| is_upgrade(update, KAFKA_METADATA_VERSION, level))
 }
 
-/// Both levels are enabled together. An upgrade to level 1 is accepted because scripts for Kafka 4.1 to 4.3 request it.
-fn is_share_upgrade(update: &FeatureUpdateKey) -> bool {
-    (1..=2).any(|level| is_upgrade(update, SHARE_VERSION, level))
+/// If the update enables a type of group, returns the metadata version that the type needs.
+fn group_type_version(update: &FeatureUpdateKey) -> Option<MetadataVersion> {
+    // Both share levels are enabled together. Level 1 is accepted because scripts for Kafka 4.1 to 4.3 request it.
+    let is_share = (1..=2).any(|level| is_upgrade(update, SHARE_VERSION, level));
+    let is_streams = is_upgrade(update, STREAMS_VERSION, 1);
+    is_share.then_some(SHARE_GROUPS_VERSION).or(is_streams.then_some(STREAMS_GROUPS_VERSION))
 }
 
 fn is_upgrade(update: &FeatureUpdateKey, name: &str, level: i16) -> bool {
@@ -122,7 +125,7 @@ fn rejection_reason(update: &FeatureUpdateKey, features: &[Feature], node_id: i3
         return Some(format!("Local controller {node_id} only supports versions {min}-{max}"));
     }
     if known.name != OTTLA_METADATA_VERSION {
-        let is_accepted = level == known.level || is_share_upgrade(update) || is_release_upgrade(update);
+        let is_accepted = level == known.level || group_type_version(update).is_some() || is_release_upgrade(update);
         return (!is_accepted).then(|| format!("This release only supports level {}.", known.level));
     }
     if level < known.level {
@@ -186,6 +189,7 @@ mod tests {
         let current = upgrade(OTTLA_METADATA_VERSION, 2);
         assert_eq!(target(std::slice::from_ref(&current)), Some(MetadataVersion::V2));
         assert_eq!(target(&[current, upgrade(SHARE_VERSION, 2)]), Some(SHARE_GROUPS_VERSION));
+        assert_eq!(target(&[upgrade(STREAMS_VERSION, 1)]), Some(STREAMS_GROUPS_VERSION));
         assert_eq!(target(&[upgrade("group.version", 1)]), None);
     }
 }

@@ -45,11 +45,13 @@ pub(super) struct GroupCounts {
     pub(super) consumer_states: BTreeMap<&'static str, usize>,
     /// Share groups by state.
     pub(super) share_states: BTreeMap<&'static str, usize>,
+    /// Streams groups by state.
+    pub(super) streams_states: BTreeMap<&'static str, usize>,
     /// The number of committed offsets.
     pub(super) offsets: usize,
-    /// Offset commits, offset expirations, offset deletions, completed classic rebalances and consumer protocol
-    /// rebalances, all since the coordinators were loaded.
-    pub(super) totals: [u64; 5],
+    /// Offset commits, offset expirations, offset deletions, completed classic rebalances, consumer protocol
+    /// rebalances and streams rebalances, all since the coordinators were loaded.
+    pub(super) totals: [u64; 6],
 }
 
 impl GroupCounts {
@@ -99,8 +101,11 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, GroupListing)> {
                 *counts.share_states.entry(group.state).or_default() += 1;
                 continue;
             }
-            let is_consumer = group.group_type == CONSUMER_GROUP_TYPE;
-            let states = if is_consumer { &mut counts.consumer_states } else { &mut counts.classic_states };
+            let states = match group.group_type {
+                CONSUMER_GROUP_TYPE => &mut counts.consumer_states,
+                STREAMS_GROUP_TYPE => &mut counts.streams_states,
+                _ => &mut counts.classic_states,
+            };
             *states.entry(group.state).or_default() += 1;
             ids.push((group.group_id, group.group_type));
         }
@@ -114,6 +119,7 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, GroupListing)> {
             totals.offset_deletions,
             totals.completed_rebalances,
             totals.consumer_rebalances,
+            totals.streams_rebalances,
         ];
         counts.totals.iter_mut().zip(totals).for_each(|(sum, total)| *sum += total);
     }
@@ -126,10 +132,10 @@ async fn describe_into(broker: &Arc<Broker>, ids: GroupListing, views: &mut Grou
     let mut pending = Vec::with_capacity(ids.len());
     for (group_id, group_type) in ids {
         let group_ids = vec![group_id.clone()];
-        let describe = if group_type == CONSUMER_GROUP_TYPE {
-            GroupRequest::ConsumerDescribe(group_ids)
-        } else {
-            GroupRequest::Describe(group_ids)
+        let describe = match group_type {
+            CONSUMER_GROUP_TYPE => GroupRequest::ConsumerDescribe(group_ids),
+            STREAMS_GROUP_TYPE => GroupRequest::StreamsDescribe(group_id.clone(), topics.clone()),
+            _ => GroupRequest::Describe(group_ids),
         };
         let describe = submit(broker, &group_id, describe).await;
         let groups =
@@ -154,6 +160,7 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
     let members = match described? {
         GroupResponse::Describe(groups) => groups.iter().map(|group| group.members.len()).sum(),
         GroupResponse::ConsumerDescribe(groups) => groups.iter().flatten().map(|group| group.members.len()).sum(),
+        GroupResponse::StreamsDescribe(group) => group.map_or(0, |group| group.members.len()),
         _ => return None,
     };
     let GroupResponse::OffsetFetch(groups) = fetched? else { return None };
@@ -169,6 +176,7 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
 /// The group type of consumer protocol groups.
 const CONSUMER_GROUP_TYPE: &str = "consumer";
 const SHARE_GROUP_TYPE: &str = "share";
+const STREAMS_GROUP_TYPE: &str = "streams";
 
 type SubmittedRequest = Option<CoordinatorResponseFuture<GroupResponse>>;
 

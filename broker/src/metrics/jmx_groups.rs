@@ -18,17 +18,19 @@ const CLASSIC_STATES: [&str; 5] = ["PreparingRebalance", "CompletingRebalance", 
 const CONSUMER_STATES: [&str; 5] = ["Empty", "Assigning", "Reconciling", "Stable", "Dead"];
 
 const SHARE_STATES: [&str; 3] = ["Empty", "Stable", "Dead"];
+const STREAMS_STATES: [&str; 6] = ["Empty", "NotReady", "Assigning", "Reconciling", "Stable", "Dead"];
 
 /// Names and help texts of [`GroupCounts::totals`], in order.
-const METERS: [(&str, &str); 5] = [
+const METERS: [(&str, &str); 6] = [
     ("offset_commit", "Offsets committed"),
     ("offset_expiration", "Offsets expired by retention"),
     ("offset_deletion", "Offsets deleted by request, with their group or with their topic"),
     ("group_completed_rebalance", "Completed rebalances of classic groups"),
     ("consumer_group_rebalance", "Rebalances of groups that use the consumer protocol"),
+    ("streams_group_rebalance", "Rebalances of streams groups"),
 ];
 
-static RATE_WINDOW: RateWindow<5> = RateWindow::new();
+static RATE_WINDOW: RateWindow<6> = RateWindow::new();
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     write_load_times(PREFIX, &GROUP_LOAD_TIMES, out);
@@ -70,7 +72,9 @@ fn write_counts(counts: &GroupCounts, out: &mut Exposition<'_>) {
     let name = format!("{PREFIX}_group_count");
     out.family(&name, Gauge, "Groups that use this protocol.");
     let mut protocols = vec![("classic", &CLASSIC_STATES[..], classic), ("consumer", &CONSUMER_STATES[..], consumer)];
-    protocols.extend((!counts.share_states.is_empty()).then_some(("share", &SHARE_STATES[..], &counts.share_states)));
+    let rare =
+        [("share", &SHARE_STATES[..], &counts.share_states), ("streams", &STREAMS_STATES[..], &counts.streams_states)];
+    protocols.extend(rare.into_iter().filter(|(_, _, states)| !states.is_empty()));
     for (protocol, _, states) in &protocols {
         out.sample(&name, &[("protocol", Text(protocol))], states.values().sum::<usize>());
     }

@@ -72,7 +72,7 @@ pub(crate) struct TargetAssignment {
 impl Group {
     pub(crate) fn is_share_group(&self) -> bool {
         // A classic group may use any protocol type.
-        self.epochs.is_some() && self.protocol_type != CONSUMER_PROTOCOL_TYPE
+        self.epochs.is_some() && self.protocol_type == super::share_groups::SHARE
     }
 }
 

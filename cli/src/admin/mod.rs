@@ -16,6 +16,7 @@ pub(crate) mod quotas;
 pub(crate) mod reassignments;
 pub(crate) mod scram;
 pub(crate) mod share_groups;
+pub(crate) mod streams_groups;
 pub(crate) mod tokens;
 pub(crate) mod topics;
 pub(crate) mod transactions;

@@ -72,9 +72,14 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Clien
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the group does not exist.
 pub(crate) async fn describe_any(cluster: &Cluster, id: &str) -> Result<Group, ClientError> {
-    match groups::describe(cluster, id).await {
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => find(cluster, id).await?.ok_or(error),
-        found => found,
+    let is_not_found = |error: &ClientError| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
+    let not_found = match groups::describe(cluster, id).await {
+        Err(error) if is_not_found(&error) => error,
+        found => return found,
+    };
+    match super::streams_groups::describe(cluster, id).await {
+        Err(error) if is_not_found(&error) || is_unsupported(&error) => find(cluster, id).await?.ok_or(not_found),
+        found => found?.with_partitions(cluster).await,
     }
 }
 

@@ -1,4 +1,4 @@
-//! `ottla group`: lists and describes consumer groups and share groups, and manages their offsets.
+//! `ottla group`: lists and describes groups of every type, and manages their offsets.
 
 mod arguments;
 mod delete;
@@ -78,10 +78,10 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
 struct GroupDescription {
     group: String,
     state: String,
-    /// The group protocol: `classic` (a member assigns the partitions), `consumer` (the coordinator does, KIP-848) or
-    /// `share` (KIP-932).
+    /// The group protocol: `classic` (a member assigns the partitions), `consumer` (the coordinator does, KIP-848),
+    /// `share` (KIP-932) or `streams` (KIP-1071).
     #[serde(rename = "type")]
-    group_type: &'static str,
+    group_type: String,
     protocol_type: String,
     /// The partition assignment strategy.
     assignor: String,
@@ -154,11 +154,7 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         complete: unavailable.is_empty(),
         group: id,
         state,
-        group_type: match epochs {
-            None => "classic",
-            Some(_) if is_share_group => share_groups::SHARE,
-            Some(_) => "consumer",
-        },
+        group_type: if epochs.is_some() { protocol_type.clone() } else { "classic".to_owned() },
         protocol_type,
         assignor,
         coordinator,

@@ -17,7 +17,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("protocol", "name", "Filter by protocol type"),
     switch("consumer", "List only consumer groups"),
     switch("share", "List only share groups"),
-    switch("streams", "List only streams groups (Ottla has none)"),
+    switch("streams", "List only streams groups"),
 ];
 
 /// The group types, including those that only other brokers support.

@@ -44,6 +44,7 @@ mod server_start;
 mod share_consumer_perf_test;
 mod share_groups;
 mod storage;
+mod streams_groups;
 mod table;
 mod tool_table;
 mod topics;

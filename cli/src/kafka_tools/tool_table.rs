@@ -4,8 +4,8 @@ use super::{
     KafkaTool, Runner, acls, broker_api_versions, client_metrics, cluster, configs, console_consumer, console_producer,
     console_share_consumer, consumer_groups, consumer_perf_test, cub_kafka_ready, delegation_tokens, delete_records,
     dump_log, e2e_latency, features, get_offsets, groups, leader_election, log_dirs, metadata_quorum,
-    producer_perf_test, reassign_partitions, server_start, share_consumer_perf_test, share_groups, storage, topics,
-    transactions, verifiable_consumer, verifiable_producer,
+    producer_perf_test, reassign_partitions, server_start, share_consumer_perf_test, share_groups, storage,
+    streams_groups, topics, transactions, verifiable_consumer, verifiable_producer,
 };
 
 /// Declares a stub for an unimplemented tool. The stub fails and prints `alternative`, which says what to use instead.
@@ -256,7 +256,12 @@ pub(crate) static KAFKA_TOOLS: &[KafkaTool] = &[
         "run it from the Apache Kafka distribution, or reset a group's offsets with kafka-consumer-groups \
          --reset-offsets",
     ),
-    stub("kafka-streams-groups", "streams groups are not supported; use kafka-consumer-groups for consumer groups"),
+    KafkaTool {
+        name: "kafka-streams-groups",
+        purpose: "list, describe, reset and delete streams groups",
+        flags: streams_groups::FLAGS,
+        runner: Runner::Online(|parsed| Box::pin(streams_groups::run(parsed))),
+    },
     KafkaTool {
         name: "kafka-topics",
         purpose: "create, list, describe, alter and delete topics",

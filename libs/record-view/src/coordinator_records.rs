@@ -114,8 +114,9 @@ impl Coordinator {
     }
 }
 
-/// The record types of consumer protocol groups (KIP-848) and share groups (KIP-932).
+/// The record types of consumer protocol groups (KIP-848), share groups (KIP-932) and streams groups (KIP-1071).
 fn heartbeat_group_record_type(key_type: i16) -> Option<RecordType> {
+    use internal::streams_group::*;
     use internal::*;
     Some(match key_type {
         3 => RecordType::of::<ConsumerGroupMetadataKey, ConsumerGroupMetadataValue>(),
@@ -131,6 +132,12 @@ fn heartbeat_group_record_type(key_type: i16) -> Option<RecordType> {
         14 => RecordType::of::<ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue>(),
         15 => RecordType::of::<ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue>(),
         16 => RecordType::of::<ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue>(),
+        17 => RecordType::of::<StreamsGroupMetadataKey, StreamsGroupMetadataValue>(),
+        19 => RecordType::of::<StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue>(),
+        20 => RecordType::of::<StreamsGroupTargetAssignmentMetadataKey, StreamsGroupTargetAssignmentMetadataValue>(),
+        21 => RecordType::of::<StreamsGroupTargetAssignmentMemberKey, StreamsGroupTargetAssignmentMemberValue>(),
+        22 => RecordType::of::<StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue>(),
+        23 => RecordType::of::<StreamsGroupTopologyKey, StreamsGroupTopologyValue>(),
         _ => return None,
     })
 }

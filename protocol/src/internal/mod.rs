@@ -8,6 +8,7 @@ mod consumer_offsets;
 mod consumer_protocol;
 mod share_group;
 mod share_state;
+pub mod streams_group;
 mod transaction_state;
 
 use std::ops::RangeInclusive;
@@ -34,6 +35,7 @@ pub use share_group::{
     SharedTopicPartitions, TopicInfo, TopicPartitionsInfo,
 };
 pub use share_state::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, StateBatch};
+use streams_group::*;
 pub use transaction_state::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
 
 use crate::api::{Message, recode};
@@ -154,6 +156,18 @@ all! {
     ShareSnapshotValue
     ShareUpdateKey
     ShareUpdateValue
+    StreamsGroupCurrentMemberAssignmentKey
+    StreamsGroupCurrentMemberAssignmentValue
+    StreamsGroupMemberMetadataKey
+    StreamsGroupMemberMetadataValue
+    StreamsGroupMetadataKey
+    StreamsGroupMetadataValue
+    StreamsGroupTargetAssignmentMemberKey
+    StreamsGroupTargetAssignmentMemberValue
+    StreamsGroupTargetAssignmentMetadataKey
+    StreamsGroupTargetAssignmentMetadataValue
+    StreamsGroupTopologyKey
+    StreamsGroupTopologyValue
     TransactionLogKey
     TransactionLogValue
 }

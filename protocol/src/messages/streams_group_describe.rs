@@ -6,11 +6,12 @@ use crate::api::*;
 
 api! {
     /// Describes streams groups.
-    StreamsGroupDescribe = 89, versions 0..=0, flexible 0..;
+    StreamsGroupDescribe = 89, versions 0..=1, flexible 0..;
 
     request StreamsGroupDescribeRequest {
         group_ids: Vec<String>,
         include_authorized_operations: bool,
+        include_topology_description: bool [since 1],
     }
 
     response StreamsGroupDescribeResponse {
@@ -29,6 +30,35 @@ api! {
         members: Vec<Member>,
         /// A bit field of the authorized operations, by operation code; `i32::MIN` if not requested.
         authorized_operations: i32 = i32::MIN,
+        topology_description: Option<TopologyDescription> [since 1, nullable 1],
+        /// 0: not requested. 1: not stored. 2: error. 3: available.
+        topology_description_status: i8 [since 1],
+        assignor_name: Option<String> [since 1, nullable 1],
+    }
+
+    struct TopologyDescription {
+        subtopologies: Vec<TopologyDescriptionSubtopology> [since 1],
+        global_stores: Vec<TopologyDescriptionGlobalStore> [since 1],
+    }
+
+    struct TopologyDescriptionSubtopology {
+        subtopology_id: String [since 1],
+        nodes: Vec<TopologyDescriptionNode> [since 1],
+    }
+
+    struct TopologyDescriptionNode {
+        name: String [since 1],
+        /// 1: source. 2: processor. 3: sink.
+        node_type: i8 [since 1],
+        source_topics: Vec<String> [since 1],
+        sink_topic: Option<String> [since 1, nullable 1],
+        stores: Vec<String> [since 1],
+        successors: Vec<String> [since 1],
+    }
+
+    struct TopologyDescriptionGlobalStore {
+        source: TopologyDescriptionNode [since 1],
+        processor: TopologyDescriptionNode [since 1],
     }
 
     struct Topology {

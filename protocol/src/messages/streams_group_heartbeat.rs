@@ -6,7 +6,7 @@ use crate::api::*;
 
 api! {
     /// Keeps a member in a streams group.
-    StreamsGroupHeartbeat = 88, versions 0..=0, flexible 0..;
+    StreamsGroupHeartbeat = 88, versions 0..=1, flexible 0..;
 
     request StreamsGroupHeartbeatRequest {
         group_id: String,
@@ -38,12 +38,14 @@ api! {
         member_id: String,
         member_epoch: i32,
         heartbeat_interval_ms: i32,
-        acceptable_recovery_lag: i32,
+        acceptable_recovery_lag_legacy: i32 [until 0],
         task_offset_interval_ms: i32,
+        acceptable_recovery_lag: i64 [since 1] = -1,
         status: Option<Vec<Status>> [nullable 0] = Some(Vec::new()),
         active_tasks: Option<Vec<TaskIds>> [nullable 0],
         standby_tasks: Option<Vec<TaskIds>> [nullable 0],
         warmup_tasks: Option<Vec<TaskIds>> [nullable 0],
+        topology_description_required: bool [since 1],
         endpoint_information_epoch: i32,
         partitions_by_user_endpoint: Option<Vec<EndpointToPartitions>> [nullable 0],
     }

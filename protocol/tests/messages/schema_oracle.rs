@@ -16,17 +16,6 @@ use protocol::{internal, messages};
 const NEWEST: &str = "4.4.0";
 const RELEASES: [&str; 3] = ["3.9.1", "4.3.1", NEWEST];
 
-/// The schemas of the newest release that this crate does not follow yet. Earlier releases still check those messages.
-const NOT_YET_DECLARED: &[&str] = &[
-    "StreamsGroupDescribeRequest",
-    "StreamsGroupDescribeResponse",
-    "StreamsGroupHeartbeatRequest",
-    "StreamsGroupHeartbeatResponse",
-    "StreamsGroupMetadataValue",
-    "StreamsGroupTopologyDescriptionUpdateRequest",
-    "StreamsGroupTopologyDescriptionUpdateResponse",
-];
-
 /// Inter-broker and controller APIs, which this crate does not declare.
 const INTER_BROKER_APIS: &[i16] = &[4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87];
 
@@ -63,7 +52,6 @@ fn releases(test: &str) -> Option<Vec<BTreeMap<String, Schema>>> {
     };
     let read = |release: &&str| {
         let mut schemas = crate::schema::read_all(&dir.join(release));
-        schemas.retain(|name, _| *release != NEWEST || !NOT_YET_DECLARED.contains(&name.as_str()));
         if *release != NEWEST {
             rename_fields(&mut schemas);
         }
@@ -74,9 +62,14 @@ fn releases(test: &str) -> Option<Vec<BTreeMap<String, Schema>>> {
 
 /// Gives the fields that the newest release renamed their new names.
 fn rename_fields(schemas: &mut BTreeMap<String, Schema>) {
-    let request = schemas.get_mut("TxnOffsetCommitRequest").expect("every release has this API");
-    for field in request.fields.iter_mut().filter(|field| field.name == "GenerationId") {
-        field.name = "GenerationIdOrMemberEpoch".to_owned();
+    for (message, old_name, new_name) in [
+        ("TxnOffsetCommitRequest", "GenerationId", "GenerationIdOrMemberEpoch"),
+        ("StreamsGroupHeartbeatResponse", "AcceptableRecoveryLag", "AcceptableRecoveryLagLegacy"),
+    ] {
+        let fields = schemas.get_mut(message).into_iter().flat_map(|schema| &mut schema.fields);
+        for field in fields.filter(|field| field.name == old_name) {
+            field.name = new_name.to_owned();
+        }
     }
 }
 

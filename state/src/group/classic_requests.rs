@@ -23,11 +23,8 @@ impl GroupCoordinator {
             return self.join_consumer_group(now, reply_to, request);
         }
         self.with_group(now, &request.group_id, |entry, ctx| {
-            if let Some(group) = &entry.consumer {
-                // A classic member is joining an empty consumer protocol group, so delete that group and continue as a
-                // classic group.
-                group.log_tombstones(ctx);
-            }
+            // A classic member that joins an empty group of another protocol replaces it with a classic group.
+            entry.log_heartbeat_group_tombstones(ctx);
             entry.classic.join(reply_to, request, ctx);
         })
         .unwrap_or_else(|| {

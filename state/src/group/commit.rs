@@ -7,10 +7,21 @@ use super::consumer::CommitScope;
 use super::offsets::{commit_growth, offset_growth};
 use super::record::{GroupRecord, OffsetKey, OffsetValue};
 use super::registry::{GroupEntry, GroupRegistry, Growth};
+use super::streams::TaskScope;
 use super::{
     CommitKind, CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupConfig, OffsetCommitRequest,
     OffsetDeleteRequest, OffsetDeleteResponse, TxnOffsetCommitRequest,
 };
+
+/// Which offsets a committer may commit.
+enum Scope<'a> {
+    Partitions(CommitScope<'a>),
+    Tasks(TaskScope<'a>),
+}
+
+impl Scope<'_> {
+    const ALL: Self = Scope::Partitions(CommitScope::All);
+}
 
 /// Handles OffsetCommit. A commit without a generation to an unknown group creates a "simple" group, whose consumers
 /// use the coordinator only to store offsets.
@@ -28,7 +39,7 @@ pub(super) fn commit(
         }
         None if request.committer.generation_id >= 0 => Err(ErrorCode::ILLEGAL_GENERATION),
         None if !groups.has_capacity_for(&request.group_id, ctx.config) => Err(ErrorCode::POLICY_VIOLATION),
-        None => Ok(CommitScope::All),
+        None => Ok(Scope::ALL),
     };
     if let Err(error) = scope.and_then(|scope| check_commit_scope(scope, &request.topics, ctx.config)) {
         return fail_all(request.topics, error);
@@ -69,7 +80,7 @@ pub(super) fn commit_in_transaction(
         Some(entry) => entry.validate_commit(&request.committer, CommitKind::Transactional),
         None if request.committer.generation_id >= 0 => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         None if !groups.has_capacity_for(&request.group_id, ctx.config) => Err(ErrorCode::POLICY_VIOLATION),
-        None => Ok(CommitScope::All),
+        None => Ok(Scope::ALL),
     };
     if let Err(error) = scope.and_then(|scope| check_commit_scope(scope, &request.topics, ctx.config)) {
         return fail_all(
@@ -107,10 +118,13 @@ pub(super) fn commit_in_transaction(
 /// Checks that the committer may commit offsets for every partition in the request. If one partition has moved to
 /// another member, the whole request fails, because a partial commit could be mistaken for a complete one. As in Kafka,
 /// partitions with oversized metadata are not checked.
-fn check_commit_scope(scope: CommitScope<'_>, topics: &[CommitTopic], config: &GroupConfig) -> Result<(), ErrorCode> {
+fn check_commit_scope(scope: Scope<'_>, topics: &[CommitTopic], config: &GroupConfig) -> Result<(), ErrorCode> {
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| !has_too_much_metadata(partition, config)) {
-            scope.check(topic.topic_id, partition.partition_index)?;
+            match &scope {
+                Scope::Partitions(scope) => scope.check(topic.topic_id, partition.partition_index)?,
+                Scope::Tasks(scope) => scope.check(&topic.name, partition.partition_index)?,
+            }
         }
     }
     Ok(())
@@ -272,19 +286,24 @@ pub(super) fn delete_group(groups: &GroupRegistry, group_id: &str, ctx: &mut Cal
 
 /// Appends the tombstones for a group's metadata, but not for its offsets.
 pub(super) fn log_group_tombstones(group_id: &str, entry: &GroupEntry, ctx: &mut CallContext<'_>) {
-    if let Some(group) = &entry.consumer {
-        group.log_tombstones(ctx);
-    }
+    entry.log_heartbeat_group_tombstones(ctx);
     ctx.log(GroupRecord::GroupMetadata { group_id: group_id.to_owned(), value: None });
 }
 
 impl GroupEntry {
     /// Validates a commit according to the group's protocol, and returns which partitions the committer may commit.
-    fn validate_commit(&self, committer: &Committer, kind: CommitKind) -> Result<CommitScope<'_>, ErrorCode> {
-        match &self.consumer {
-            Some(group) => group.validate_commit(committer, kind),
-            None => self.classic.validate_commit(committer, kind).map(|()| CommitScope::All),
+    fn validate_commit(&self, committer: &Committer, kind: CommitKind) -> Result<Scope<'_>, ErrorCode> {
+        match (&self.consumer, &self.streams) {
+            (Some(group), _) => group.validate_commit(committer, kind).map(Scope::Partitions),
+            (_, Some(group)) => Ok(group.validate_commit(committer, kind)?.map_or(Scope::ALL, Scope::Tasks)),
+            (None, None) => self.classic.validate_commit(committer, kind).map(|()| Scope::ALL),
         }
+    }
+
+    /// Appends the tombstones for the metadata of a consumer protocol group or streams group, which must be empty.
+    pub(super) fn log_heartbeat_group_tombstones(&self, ctx: &mut CallContext<'_>) {
+        self.consumer.iter().for_each(|group| group.log_tombstones(ctx));
+        self.streams.iter().for_each(|group| group.log_tombstones(ctx));
     }
 }
 

@@ -27,6 +27,8 @@ pub struct GroupConfig {
     pub consumer_migration_policy: MigrationPolicy,
     /// `group.share.max.session.timeout.ms`: the session timeout of a loaded share group member until its first heartbeat.
     pub share_max_session_timeout_ms: i32,
+    /// `group.streams.max.session.timeout.ms`: the same for a loaded streams group member.
+    pub streams_max_session_timeout_ms: i32,
     /// `offset.metadata.max.bytes`: the maximum length of an offset's metadata, in UTF-16 code units.
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`, in milliseconds.
@@ -106,6 +108,7 @@ impl Default for GroupConfig {
             consumer_assignors: Assignor::ALL.to_vec(),
             consumer_migration_policy: MigrationPolicy::default(),
             share_max_session_timeout_ms: 60_000,
+            streams_max_session_timeout_ms: 60_000,
             offset_metadata_max_bytes: 4096,
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1000,
             offsets_retention_check_interval_ms: 600_000,

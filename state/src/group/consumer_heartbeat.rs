@@ -30,7 +30,7 @@ pub(super) fn consumer_heartbeat(
     }
     let is_member = groups.consumer_group(group_id).is_some_and(|group| group.member(&request.member_id).is_some());
     if !is_member && request.member_epoch == JOIN_EPOCH {
-        check_limits(groups, group_id, ctx)?;
+        groups.check_member_limits(group_id, ctx.config)?;
     }
     if is_member || request.member_epoch == JOIN_EPOCH {
         check_memory(groups, request)?;
@@ -86,27 +86,11 @@ fn new_group(
     }
 }
 
-fn check_limits(groups: &GroupRegistry, group_id: &str, ctx: &CallContext<'_>) -> Result<(), ApiError> {
-    if !groups.has_capacity_for(group_id, ctx.config) {
-        let message = format!("The coordinator has reached its limit of {} groups.", ctx.config.max_groups);
-        return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
-    }
-    if groups.member_count() >= ctx.config.max_members {
-        let message = format!("The coordinator has reached its limit of {} members.", ctx.config.max_members);
-        return Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
-    }
-    Ok(())
-}
-
 fn check_memory(groups: &mut GroupRegistry, request: &ConsumerHeartbeatRequest) -> Result<(), ApiError> {
     let old_bytes = groups.get(&request.group_id).and_then(|entry| entry.subscription_bytes(&request.member_id));
     let bytes = heartbeat_growth(request, old_bytes);
     let growth = if old_bytes.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
-    if groups.admit(&request.group_id, growth) {
-        return Ok(());
-    }
-    let message = "The broker has no memory for another group member. Raise ottla.memory.limit.".to_owned();
-    Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    groups.check_memory(&request.group_id, growth)
 }
 
 fn not_found(group_id: &str) -> ApiError {

@@ -18,11 +18,11 @@ use super::{
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
 const SHARE: &str = "share";
+const STREAMS: &str = "streams";
 
-/// Describes a classic group. A missing group or a consumer protocol group is reported as Dead.
+/// Describes a classic group. A missing group or a group of another type is reported as Dead.
 pub(super) fn describe(groups: &GroupRegistry, group_id: &str) -> DescribedGroup {
-    let Some(classic) = groups.get(group_id).filter(|entry| entry.consumer.is_none()).map(|entry| &entry.classic)
-    else {
+    let Some(classic) = groups.get(group_id).filter(|entry| entry.is_classic()).map(|entry| &entry.classic) else {
         return DescribedGroup {
             group_id: group_id.to_owned(),
             state: ClassicGroupState::Dead,
@@ -82,26 +82,24 @@ fn describe_members(classic: &ClassicGroup, protocol: Option<&str>) -> Vec<Descr
 pub(super) fn list(groups: &GroupRegistry, share_groups: &ShareGroups, request: &ListRequest) -> Vec<ListedGroup> {
     let matches =
         |filter: &[String], name: &str| filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(name));
-    let listed = groups.iter().map(|(group_id, entry)| match &entry.consumer {
-        Some(group) => ListedGroup {
-            group_id: group_id.to_string(),
-            protocol_type: CONSUMER.to_owned(),
-            state: group.state().name(),
-            group_type: CONSUMER,
-        },
-        None => ListedGroup {
+    // In every type but the classic one, the protocol type is the group type.
+    let typed = |group_id: &str, state, group_type: &'static str| ListedGroup {
+        group_id: group_id.to_owned(),
+        protocol_type: group_type.to_owned(),
+        state,
+        group_type,
+    };
+    let listed = groups.iter().map(|(group_id, entry)| match (&entry.consumer, &entry.streams) {
+        (Some(group), _) => typed(group_id, group.state().name(), CONSUMER),
+        (_, Some(group)) => typed(group_id, group.state(), STREAMS),
+        (None, None) => ListedGroup {
             group_id: group_id.to_string(),
             protocol_type: entry.classic.protocol_type().unwrap_or_default().to_owned(),
             state: entry.classic.state().name(),
             group_type: CLASSIC,
         },
     });
-    let shared = share_groups.iter().map(|(group_id, group)| ListedGroup {
-        group_id: group_id.clone(),
-        protocol_type: SHARE.to_owned(),
-        state: group.state(),
-        group_type: SHARE,
-    });
+    let shared = share_groups.iter().map(|(group_id, group)| typed(group_id, group.state(), SHARE));
     let matches_filters = |group: &ListedGroup| {
         matches(&request.types_filter, group.group_type) && matches(&request.states_filter, group.state)
     };
@@ -114,8 +112,8 @@ pub(super) fn count(groups: &GroupRegistry) -> GroupCounts {
     for (_, entry) in groups.iter() {
         counts.offsets += entry.offsets.committed_len();
         counts.pending_transactional_offsets += entry.offsets.pending_len();
-        match &entry.consumer {
-            Some(group) => counts.members += group.member_count(),
+        match entry.heartbeat_member_count() {
+            Some(members) => counts.members += members,
             None => {
                 counts.members += entry.classic.members().count();
                 counts.pending_members += entry.classic.pending_member_count();

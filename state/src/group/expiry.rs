@@ -101,7 +101,7 @@ impl RetentionBase {
     /// Returns the point from which the group's offset retention is measured, or `None` if no offset may expire: during
     /// a rebalance, or if the members' subscriptions are unknown.
     fn of(entry: &GroupEntry) -> Option<RetentionBase> {
-        if entry.consumer.is_some() {
+        if !entry.is_classic() {
             return Some(RetentionBase::CommitTime);
         }
         let classic = &entry.classic;

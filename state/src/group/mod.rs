@@ -17,8 +17,8 @@
 //!   several. Splitting is safe except for a protocol migration, whose records always fit in one batch.
 //! - When the state machine is dropped, the caller must respond to the requests that are still parked.
 //!
-//! `Machine::handle` dispatches each request to `classic_requests`, `consumer_heartbeat` or `share/` (membership),
-//! `commit`, `offset_fetch` or `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
+//! `Machine::handle` dispatches each request to `classic_requests`, `consumer_heartbeat`, `share/` or `streams/`
+//! (membership), `commit`, `offset_fetch` or `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
 
 mod assignor;
 mod call_context;
@@ -40,6 +40,7 @@ mod registry;
 mod request;
 mod response;
 mod share;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod topic_metadata;
@@ -57,6 +58,7 @@ pub use record::*;
 pub use request::*;
 pub use response::*;
 pub use share::{ShareGroup, ShareGroupOperation, ShareHeartbeatRequest, ShareHeartbeatResponse, ShareMember};
+pub use streams::{StreamsHeartbeat, StreamsHeartbeatOutcome, StreamsSettings};
 pub use topic_metadata::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
 
 use crate::cluster::ApiError;
@@ -77,7 +79,7 @@ pub struct GroupCoordinator {
     config: GroupConfig,
     /// Compiles the regular expressions in subscriptions. If `None`, such subscriptions are rejected.
     compile_pattern: Option<PatternCompiler>,
-    /// The classic and consumer protocol groups.
+    /// The groups that commit offsets: classic, consumer protocol and streams groups.
     groups: GroupRegistry,
     share_groups: ShareGroups,
     /// The IDs of the groups that have pending transactional offsets, keyed by the transaction's producer ID.
@@ -122,6 +124,9 @@ impl GroupCoordinator {
                 if let Some(group) = &mut entry.consumer {
                     group.on_loaded(ctx);
                 }
+                if let Some(group) = &mut entry.streams {
+                    group.on_loaded(ctx);
+                }
             });
         }
         self.share_groups
@@ -159,7 +164,7 @@ impl GroupCoordinator {
         self.skipped_records
     }
 
-    /// Runs `decide` on one existing group of either protocol. Returns `None` if the group does not exist.
+    /// Runs `decide` on one existing group, unless it is a share group. Returns `None` if the group does not exist.
     fn with_group<F>(&mut self, now: Now, group_id: &str, decide: F) -> Option<Output<Self>>
     where
         F: FnOnce(&mut GroupEntry, &mut CallContext<'_>),
@@ -167,7 +172,7 @@ impl GroupCoordinator {
         let mut out = Output::default();
         let entry = self.groups.get_mut(group_id)?;
         let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
-        if entry.consumer.is_none() {
+        if entry.is_classic() {
             entry.classic.start_pending_rebalance(&mut ctx);
         }
         decide(entry, &mut ctx);
@@ -206,15 +211,22 @@ impl GroupCoordinator {
         out
     }
 
-    /// Returns the rejection of a request that would create a group of another type with the ID of a share group.
-    fn share_group_conflict(&self, request: &GroupRequest) -> Option<GroupResponse> {
+    /// Returns the rejection of a request that would give a share group or streams group another type. Only an empty
+    /// streams group may change, to a classic group.
+    fn group_type_conflict(&self, request: &GroupRequest) -> Option<GroupResponse> {
         let not_found = ErrorCode::GROUP_ID_NOT_FOUND;
         let is_share_group = |group_id| self.share_groups.contains(group_id);
+        let streams_group = |group_id| self.groups.get(group_id).and_then(|entry| entry.streams.as_deref());
         Some(match request {
-            GroupRequest::Join(request) if is_share_group(&request.group_id) => {
+            GroupRequest::Join(request)
+                if is_share_group(&request.group_id)
+                    || streams_group(&request.group_id).is_some_and(|group| !group.is_empty()) =>
+            {
                 GroupResponse::Join(join_error_response(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, &request.member_id))
             }
-            GroupRequest::ConsumerHeartbeat(request) if is_share_group(&request.group_id) => {
+            GroupRequest::ConsumerHeartbeat(request)
+                if is_share_group(&request.group_id) || streams_group(&request.group_id).is_some() =>
+            {
                 let message = format!("Group {} is not a consumer group.", request.group_id);
                 GroupResponse::ConsumerHeartbeat(heartbeat_error_response(ApiError::new(not_found, message)))
             }
@@ -223,6 +235,12 @@ impl GroupCoordinator {
             }
             GroupRequest::TxnOffsetCommit(request) if is_share_group(&request.group_id) => {
                 GroupResponse::TxnOffsetCommit(commit::fail_all(request.topics.clone(), not_found))
+            }
+            GroupRequest::StreamsHeartbeat(heartbeat) if is_share_group(&heartbeat.request.group_id) => {
+                GroupResponse::StreamsHeartbeat(Err(streams::not_found(&heartbeat.request.group_id, true)))
+            }
+            GroupRequest::StreamsDescribe(group_id, _) if is_share_group(group_id) => {
+                GroupResponse::StreamsDescribe(Err(streams::not_found(group_id, true)))
             }
             _ => return None,
         })
@@ -235,6 +253,19 @@ impl GroupCoordinator {
         });
         self.groups.refresh(&group_id);
         out
+    }
+
+    fn delete_groups(&mut self, now: Now, reply_to: ReplyTo, group_ids: Vec<String>) -> Output<Self> {
+        self.with_share_groups(now, reply_to, |shared, groups, ctx| {
+            let mut delete = |group_id: String| {
+                let error = match shared.contains(&group_id) {
+                    true => shared.delete(&group_id, ctx),
+                    false => commit::delete_group(groups, &group_id, ctx),
+                };
+                (group_id, error)
+            };
+            GroupResponse::DeleteGroups(group_ids.into_iter().map(&mut delete).collect())
+        })
     }
 
     fn consumer_heartbeat(&mut self, now: Now, reply_to: ReplyTo, request: &ConsumerHeartbeatRequest) -> Output<Self> {
@@ -259,6 +290,32 @@ impl GroupCoordinator {
         out
     }
 
+    fn streams_heartbeat(&mut self, now: Now, reply_to: ReplyTo, heartbeat: &StreamsHeartbeat) -> Output<Self> {
+        let mut out = Output::default();
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
+        let outcome = streams::heartbeat(&mut self.groups, heartbeat, &mut ctx).map(Box::new);
+        // As in the consumer protocol, a response that only repeats the member's epoch does not wait for the log.
+        let is_unchanged = outcome.as_ref().is_ok_and(|outcome| {
+            outcome.response.active_tasks.is_none() && outcome.response.member_epoch == heartbeat.request.member_epoch
+        });
+        match is_unchanged && ctx.out.records.is_empty() {
+            true => ctx.reply_now(reply_to, GroupResponse::StreamsHeartbeat(outcome)),
+            false => ctx.reply(reply_to, GroupResponse::StreamsHeartbeat(outcome)),
+        }
+        self.groups.refresh(&heartbeat.request.group_id);
+        out
+    }
+
+    fn apply_streams(&mut self, group_id: &str, record: &StreamsRecord) {
+        if !record.is_tombstone() {
+            self.groups.get_or_create_streams_group(group_id).apply(record);
+        } else if let Some(entry) = self.groups.get_mut(group_id) {
+            entry.streams.take_if(|_| matches!(record, StreamsRecord::Epoch(_)));
+            entry.streams.iter_mut().for_each(|group| group.apply(record));
+        }
+        self.groups.refresh(group_id);
+    }
+
     fn apply_consumer(&mut self, group_id: &str, record: &ConsumerRecord) {
         if record.is_tombstone() {
             let Some(entry) = self.groups.get_mut(group_id) else { return };
@@ -277,7 +334,7 @@ impl GroupCoordinator {
         match value {
             Some(value) => {
                 let entry = self.groups.get_or_create(group_id);
-                entry.consumer = None;
+                (entry.consumer, entry.streams) = (None, None);
                 entry.classic.apply(value);
                 self.groups.refresh(group_id);
             }
@@ -319,7 +376,7 @@ impl Machine for GroupCoordinator {
 
     fn handle(&mut self, now: Now, reply_to: ReplyTo, request: GroupRequest) -> Output<Self> {
         self.sweep.start(now.monotonic_ms, self.config.offsets_retention_check_interval_ms);
-        if let Some(rejection) = self.share_group_conflict(&request) {
+        if let Some(rejection) = self.group_type_conflict(&request) {
             return self.with_registry(now, reply_to, |_, _| rejection);
         }
         match request {
@@ -353,6 +410,10 @@ impl Machine for GroupCoordinator {
                     GroupResponse::ShareGroup(shared.operate(&group_id, &operation, others, ctx))
                 })
             }
+            GroupRequest::StreamsHeartbeat(heartbeat) => self.streams_heartbeat(now, reply_to, &heartbeat),
+            GroupRequest::StreamsDescribe(group_id, topics) => self.with_registry(now, reply_to, |groups, _| {
+                GroupResponse::StreamsDescribe(streams::describe(groups, &group_id, &topics))
+            }),
             GroupRequest::Describe(group_ids) => {
                 let described = self.describe(&group_ids);
                 self.with_registry(now, reply_to, |_, _| GroupResponse::Describe(described))
@@ -364,16 +425,7 @@ impl Machine for GroupCoordinator {
             GroupRequest::Totals => self.with_registry(now, reply_to, |groups, ctx| {
                 GroupResponse::Totals(describe::count(groups), *ctx.totals)
             }),
-            GroupRequest::DeleteGroups(group_ids) => self.with_share_groups(now, reply_to, |shared, groups, ctx| {
-                let mut delete = |group_id: String| {
-                    let error = match shared.contains(&group_id) {
-                        true => shared.delete(&group_id, ctx),
-                        false => commit::delete_group(groups, &group_id, ctx),
-                    };
-                    (group_id, error)
-                };
-                GroupResponse::DeleteGroups(group_ids.into_iter().map(&mut delete).collect())
-            }),
+            GroupRequest::DeleteGroups(group_ids) => self.delete_groups(now, reply_to, group_ids),
             GroupRequest::TopicsDeleted(topics) => self.with_share_groups(now, reply_to, |shared, groups, ctx| {
                 shared.on_topics_deleted(&topics.iter().map(|(_, topic_id)| *topic_id).collect(), ctx);
                 commit::delete_topic_offsets(groups, &topics, ctx);
@@ -385,14 +437,16 @@ impl Machine for GroupCoordinator {
     fn expire(&mut self, now: Now) -> Output<Self> {
         let mut output = Output::default();
         for group_id in self.groups.due(now.monotonic_ms) {
-            let expired = self.with_group(now, &group_id, |entry, ctx| match &mut entry.consumer {
-                Some(group) => {
-                    if let Some(classic) = group.expire(ctx) {
-                        entry.classic = classic;
+            let expired =
+                self.with_group(now, &group_id, |entry, ctx| match (&mut entry.consumer, &mut entry.streams) {
+                    (Some(group), _) => {
+                        if let Some(classic) = group.expire(ctx) {
+                            entry.classic = classic;
+                        }
                     }
-                }
-                None => entry.classic.expire(ctx),
-            });
+                    (_, Some(group)) => group.expire(ctx),
+                    (None, None) => entry.classic.expire(ctx),
+                });
             if let Some(out) = expired {
                 output.records.extend(out.records);
                 output.replies.extend(out.replies);
@@ -433,6 +487,7 @@ impl Machine for GroupCoordinator {
             GroupRecord::GroupMetadata { group_id, value } => self.apply_metadata(group_id, value.as_ref()),
             GroupRecord::Consumer { group_id, record } => self.apply_consumer(group_id, record),
             GroupRecord::Share { group_id, record } => self.share_groups.apply(group_id, record),
+            GroupRecord::Streams { group_id, record } => self.apply_streams(group_id, record),
         }
     }
 

@@ -26,9 +26,13 @@ impl FetchOptions<'_> {
 /// Fetches one group's offsets. An unknown group has no offsets, which is not an error.
 pub(super) fn fetch(groups: &GroupRegistry, request: OffsetFetchGroup, options: FetchOptions<'_>) -> FetchedGroup {
     let entry = groups.get(&request.group_id);
-    if let Some(group) = entry.and_then(|entry| entry.consumer.as_ref())
-        && let Err(error) = group.validate_fetch(request.member_id.as_deref(), request.member_epoch)
-    {
+    let (member_id, epoch) = (request.member_id.as_deref(), request.member_epoch);
+    let validated = match entry {
+        Some(GroupEntry { consumer: Some(group), .. }) => group.validate_fetch(member_id, epoch),
+        Some(GroupEntry { streams: Some(group), .. }) => group.validate_fetch(member_id, epoch),
+        _ => Ok(()),
+    };
+    if let Err(error) = validated {
         return FetchedGroup { group_id: request.group_id, error, topics: Vec::new() };
     }
     let topics = match request.topics {

@@ -9,7 +9,7 @@ pub struct RebalanceEvent {
     pub group_id: String,
     /// What happened.
     pub stage: RebalanceStage,
-    /// The generation of a classic group, or the group epoch of a consumer or share group.
+    /// The generation of a classic group, or the group epoch of any other group.
     pub epoch: i32,
     /// The number of members after the event.
     pub members: usize,
@@ -26,6 +26,8 @@ pub enum RebalanceStage {
     EpochBumped(RebalanceReason),
     /// A share group bumped its epoch. Each member gets its new assignment with its next heartbeat.
     ShareEpochBumped(RebalanceReason),
+    /// A streams group bumped its epoch. Members then reconcile one by one.
+    StreamsEpochBumped(RebalanceReason),
 }
 
 /// Why a group rebalances.
@@ -43,6 +45,10 @@ pub enum RebalanceReason {
     RebalanceTimeout,
     /// A member changed its subscription.
     SubscriptionChanged,
+    /// A streams group member changed its process, rack, tags or topology epoch.
+    MemberChanged,
+    /// A setting of a streams group's assignor changed.
+    SettingsChanged,
     /// Subscribed topics were created, deleted or given more partitions.
     TopicsChanged,
     /// The group is larger than `group.max.size`, which was lowered.
@@ -62,6 +68,8 @@ impl fmt::Display for RebalanceReason {
             RebalanceReason::SessionTimeout => "member session timed out",
             RebalanceReason::RebalanceTimeout => "member exceeded the rebalance timeout",
             RebalanceReason::SubscriptionChanged => "subscription changed",
+            RebalanceReason::MemberChanged => "member metadata changed",
+            RebalanceReason::SettingsChanged => "assignment settings changed",
             RebalanceReason::TopicsChanged => "topic metadata changed",
             RebalanceReason::GroupTooLarge => "group exceeds group.max.size",
             RebalanceReason::AssignmentTooLarge => "assignment exceeds the maximum record size",

@@ -4,12 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use protocol::ErrorCode;
+
 use super::GroupConfig;
 use super::classic::{ClassicGroup, classic_bytes, classic_protocols_bytes};
 use super::consumer::ConsumerGroup;
 use super::group_state::ClassicGroupState;
 use super::heap_size::{group_bytes, subscription_bytes};
 use super::offsets::GroupOffsets;
+use super::streams::StreamsGroup;
+use crate::cluster::ApiError;
 use crate::coordinator_trait::{Footprint, Headroom};
 
 /// Estimating a group's memory visits every member, so large groups are measured less often: on average, this many
@@ -29,10 +33,12 @@ pub(crate) enum Growth {
 
 /// A group's members and offsets.
 ///
-/// A group uses either the classic or the consumer protocol. If `consumer` is set, `classic` has no members.
+/// A group uses the classic, the consumer or the streams protocol. At most one of `consumer` and `streams` is set, and
+/// `classic` then has no members.
 pub(crate) struct GroupEntry {
     pub(crate) classic: ClassicGroup,
     pub(crate) consumer: Option<Box<ConsumerGroup>>,
+    pub(crate) streams: Option<Box<StreamsGroup>>,
     pub(crate) offsets: GroupOffsets,
     /// Whether the group has ever had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
     /// deleted or the next expiration scan removes it.
@@ -60,32 +66,43 @@ impl GroupEntry {
         self.measured_bytes + self.offsets.bytes()
     }
 
+    pub(crate) fn is_classic(&self) -> bool {
+        self.consumer.is_none() && self.streams.is_none()
+    }
+
+    /// The number of members, unless the group is a classic group.
+    pub(crate) fn heartbeat_member_count(&self) -> Option<usize> {
+        let streams = self.streams.as_ref().map(|group| group.member_count());
+        self.consumer.as_ref().map(|group| group.member_count()).or(streams)
+    }
+
     /// Whether the group is Empty in Kafka's sense. It may still have offsets and pending members.
     pub(crate) fn is_empty_group(&self) -> bool {
-        self.consumer.as_ref().map_or(self.classic.state() == ClassicGroupState::Empty, |group| group.is_empty())
+        self.heartbeat_member_count().map_or(self.classic.state() == ClassicGroupState::Empty, |count| count == 0)
     }
 
     /// Whether the group has neither members nor pending members.
     pub(crate) fn is_vacant(&self) -> bool {
-        self.consumer.as_ref().map_or(self.classic.is_vacant(), |group| group.is_empty())
+        self.heartbeat_member_count().map_or(self.classic.is_vacant(), |count| count == 0)
     }
 
     /// Whether the coordinator's log may contain records for the group other than committed offsets. If so, deleting
     /// the group must write tombstones for them.
     pub(crate) fn is_logged(&self) -> bool {
-        self.consumer.is_some() || self.classic.is_logged() || self.had_offsets
+        !self.is_classic() || self.classic.is_logged() || self.had_offsets
     }
 
     /// Whether the members are consumers, whose subscriptions the coordinator can parse.
     pub(crate) fn has_consumer_members(&self) -> bool {
-        self.consumer.is_some() || self.classic.has_consumer_protocol_type()
+        !self.is_classic() || self.classic.has_consumer_protocol_type()
     }
 
     /// The subscribed topics, or `None` if they cannot be determined.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
-        match &self.consumer {
-            Some(group) => Some(group.subscribed_topics()),
-            None => self.classic.subscribed_topics(),
+        match (&self.consumer, &self.streams) {
+            (Some(group), _) => Some(group.subscribed_topics()),
+            (_, Some(group)) => Some(group.subscribed_topics()),
+            (None, None) => self.classic.subscribed_topics(),
         }
     }
 
@@ -104,7 +121,7 @@ impl GroupEntry {
     fn has_no_state(&self) -> bool {
         let has_no_members = match &self.consumer {
             Some(group) => group.has_no_state(),
-            None => self.classic.is_vacant() && !self.classic.is_logged(),
+            None => self.streams.is_none() && self.classic.is_vacant() && !self.classic.is_logged(),
         };
         has_no_members && self.offsets.is_empty() && !self.had_offsets
     }
@@ -164,6 +181,7 @@ impl GroupRegistry {
                 GroupEntry {
                     classic,
                     consumer: None,
+                    streams: None,
                     offsets,
                     had_offsets: false,
                     indexed_wake_ms: None,
@@ -179,6 +197,29 @@ impl GroupRegistry {
     /// Whether the group exists or the group limit allows another one.
     pub(crate) fn has_capacity_for(&self, group_id: &str, config: &GroupConfig) -> bool {
         self.groups.len() < config.max_groups || self.groups.contains_key(group_id)
+    }
+
+    /// Requires that the coordinator's limits allow another member, and the group if it is new.
+    pub(crate) fn check_member_limits(&self, group_id: &str, config: &GroupConfig) -> Result<(), ApiError> {
+        if !self.has_capacity_for(group_id, config) {
+            let message = format!("The coordinator has reached its limit of {} groups.", config.max_groups);
+            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
+        }
+        if self.member_count() >= config.max_members {
+            let message = format!("The coordinator has reached its limit of {} members.", config.max_members);
+            return Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+        }
+        Ok(())
+    }
+
+    /// As [`GroupRegistry::admit`], with the error for a heartbeat.
+    pub(crate) fn check_memory(&mut self, group_id: &str, growth: Growth) -> Result<(), ApiError> {
+        let message = "The broker has no memory for another group member. Raise ottla.memory.limit.";
+        if self.admit(group_id, growth) {
+            Ok(())
+        } else {
+            Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+        }
     }
 
     /// Whether the memory limits (`Headroom`) allow the group to grow by `growth`.
@@ -209,14 +250,15 @@ impl GroupRegistry {
         let (id, has_no_state) = (Arc::clone(id), entry.has_no_state());
         let Some(entry) = self.groups.get_mut(group_id) else { return };
 
-        let consumers = entry.consumer.as_ref().map_or(0, |group| group.member_count());
-        let members = entry.classic.member_count() + consumers;
+        let members = entry.classic.member_count() + entry.heartbeat_member_count().unwrap_or(0);
         self.member_count = self.member_count - entry.counted_members + members;
         entry.counted_members = members;
         if entry.changes_until_measurement == 0 || members < MEMBERS_MEASURED_PER_CHANGE {
             let old_bytes = entry.bytes();
             let consumer_bytes = entry.consumer.as_ref().map_or(0, |group| group.retained_bytes());
-            entry.measured_bytes = group_bytes(group_id) + classic_bytes(&entry.classic) + consumer_bytes;
+            let streams_bytes = entry.streams.as_ref().map_or(0, |group| group.retained_bytes());
+            entry.measured_bytes =
+                group_bytes(group_id) + classic_bytes(&entry.classic) + consumer_bytes + streams_bytes;
             entry.changes_until_measurement = members / MEMBERS_MEASURED_PER_CHANGE;
             update_footprint(&mut self.footprint, old_bytes, entry.bytes());
         } else {
@@ -224,7 +266,12 @@ impl GroupRegistry {
         }
 
         let consumer_wake_ms = entry.consumer.as_ref().and_then(|group| group.wake_ms());
-        let wake_ms = entry.classic.wake_ms().into_iter().chain(consumer_wake_ms).min().filter(|_| !has_no_state);
+        let streams_wake_ms = entry.streams.as_ref().and_then(|group| group.wake_ms());
+        let wake_ms = [entry.classic.wake_ms(), consumer_wake_ms, streams_wake_ms]
+            .into_iter()
+            .flatten()
+            .min()
+            .filter(|_| !has_no_state);
         if wake_ms != entry.indexed_wake_ms {
             if let Some(old_ms) = entry.indexed_wake_ms.take() {
                 self.wake_index.remove(&(old_ms, Arc::clone(&id)));
@@ -277,9 +324,18 @@ impl GroupRegistry {
         let id: Arc<str> = Arc::from(group_id);
         let entry = self.get_or_create(group_id);
         if entry.consumer.is_none() {
-            entry.classic = ClassicGroup::new(Arc::clone(&id));
+            (entry.classic, entry.streams) = (ClassicGroup::new(Arc::clone(&id)), None);
         }
         entry.consumer.get_or_insert_with(|| Box::new(ConsumerGroup::new(id)))
+    }
+
+    /// Returns the group as a streams group, creating or converting it if needed. Used when applying a streams record.
+    pub(crate) fn get_or_create_streams_group(&mut self, group_id: &str) -> &mut StreamsGroup {
+        let entry = self.get_or_create(group_id);
+        if entry.streams.is_none() {
+            (entry.classic, entry.consumer) = (ClassicGroup::new(group_id.into()), None);
+        }
+        entry.streams.get_or_insert_with(|| Box::new(StreamsGroup::new(group_id)))
     }
 
     /// The earliest time at which any group's `expire` must run.

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use protocol::Uuid;
 
 use super::share::{ShareGroupOperation, ShareHeartbeatRequest};
+use super::streams::StreamsHeartbeat;
 use super::topic_metadata::Topics;
 
 /// One request to the coordinator of a partition of `__consumer_offsets`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum GroupRequest {
     /// JoinGroup. The request is parked (its response is delayed) until the rebalance completes.
     Join(JoinRequest),
@@ -36,6 +37,10 @@ pub enum GroupRequest {
     ShareHeartbeat(Box<ShareHeartbeatRequest>),
     /// An administrative operation on the share group with this ID.
     ShareGroup(String, ShareGroupOperation),
+    /// StreamsGroupHeartbeat.
+    StreamsHeartbeat(Box<StreamsHeartbeat>),
+    /// StreamsGroupDescribe for the group with this ID, with the current topic metadata.
+    StreamsDescribe(String, Topics),
     /// DescribeGroups: the group ids.
     Describe(Vec<String>),
     /// ListGroups.

@@ -1,16 +1,18 @@
 //! Responses of the group coordinator, independent of protocol versions.
 
 use bytes::Bytes;
+use protocol::messages::streams_group_describe::DescribedGroup as DescribedStreamsGroup;
 use protocol::{ErrorCode, Uuid};
 
 use super::assignor::Assignor;
 use super::group_state::{ClassicGroupState, ConsumerGroupState};
 use super::record::{Assignment, ConsumerMemberMetadata};
 use super::share::{ShareGroup, ShareHeartbeatResponse};
+use super::streams::StreamsHeartbeatOutcome;
 use crate::cluster::ApiError;
 
 /// The coordinator's response. Each variant answers the `GroupRequest` variant of the same name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum GroupResponse {
     /// JoinGroup.
     Join(JoinResponse),
@@ -37,6 +39,10 @@ pub enum GroupResponse {
     ShareHeartbeat(Result<ShareHeartbeatResponse, ApiError>),
     /// A share group as it was before the operation.
     ShareGroup(Result<ShareGroup, ApiError>),
+    /// StreamsGroupHeartbeat.
+    StreamsHeartbeat(Result<Box<StreamsHeartbeatOutcome>, ApiError>),
+    /// StreamsGroupDescribe.
+    StreamsDescribe(Result<Box<DescribedStreamsGroup>, ApiError>),
     /// DescribeGroups: one entry per requested group, in request order.
     Describe(Vec<DescribedGroup>),
     /// ListGroups.
@@ -275,7 +281,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// The name of the group's state.
     pub state: &'static str,
-    /// The group type: `classic`, `consumer` or `share`.
+    /// The group type: `classic`, `consumer`, `share` or `streams`.
     pub group_type: &'static str,
 }
 
@@ -307,6 +313,8 @@ pub struct GroupTotals {
     pub completed_rebalances: u64,
     /// Group epoch bumps of consumer protocol groups (`consumer-group-rebalance-count`).
     pub consumer_rebalances: u64,
+    /// Group epoch bumps of streams groups (`streams-group-rebalance-count`).
+    pub streams_rebalances: u64,
     /// Members removed after a session or rebalance timeout.
     pub expired_members: u64,
 }

@@ -37,6 +37,11 @@ impl Topics {
         Topics::new(Arc::clone(&self.image))
     }
 
+    /// Whether this is another snapshot than `other`, and not an older one.
+    pub(crate) fn is_newer_than(&self, other: &Topics) -> bool {
+        self != other && self.image.applied_index() >= other.image.applied_index()
+    }
+
     /// Returns a topic's ID and partition count.
     pub(crate) fn get(&self, name: &str) -> Option<(Uuid, usize)> {
         self.image.topic(name).map(|topic| (topic.id, topic.partitions.len()))

@@ -98,7 +98,7 @@ impl Checker {
                 self.check_tombstone(key, now, cause, machine);
                 self.tombstones.push((position, key.clone()));
             }
-            GroupRecord::Consumer { .. } | GroupRecord::Share { .. } => {
+            GroupRecord::Consumer { .. } | GroupRecord::Share { .. } | GroupRecord::Streams { .. } => {
                 panic!("not a classic group record: {record:?}")
             }
             GroupRecord::TxnEnd { producer_id, committed } => self.markers.push((position, *producer_id, *committed)),

@@ -1,8 +1,8 @@
-# Runs a Java crash test and restarts the broker when the test requests it. Source this file after broker.sh.
+# Runs a Java crash test and restarts the brokers in turn when the test requests it. Source this file after broker.sh.
 
 # drive CLASSPATH SCRATCH CLASS ARGS...: compiles the suite's sources with the shared ones here, and runs CLASS.
 drive() {
-  local jars=$1 scratch=$2 class=$3 line pid from_driver to_driver
+  local jars=$1 scratch=$2 class=$3 line pid from_driver to_driver restarts=0
   shift 3
   rm -rf "$scratch"
   mkdir -p "$scratch/classes"
@@ -14,7 +14,7 @@ drive() {
   while read -r line <&"$from_driver"; do
     echo "$line"
     if [ "$line" = "RESTART BROKER" ]; then
-      restart_broker
+      restart_broker $((restarts++ % NODES + 1))
       echo >&"$to_driver"
     fi
   done

@@ -17,6 +17,7 @@ mod records;
 mod security;
 mod setup;
 mod share_groups;
+mod streams_groups;
 mod topics;
 mod transactions;
 
@@ -47,6 +48,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
         ("cluster", cluster::run),
         ("transactions", transactions::run),
         ("share", share_groups::run),
+        ("streams", streams_groups::run),
         ("access", authorization::run),
     ];
     let only = std::env::var("DIFFERENTIAL_ONLY").ok();

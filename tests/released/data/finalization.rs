@@ -70,7 +70,7 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
     features(&broker.address, "upgrade --release-version 4.3 --dry-run").unwrap();
     features(&broker.address, "upgrade --release-version 4.4 --dry-run").unwrap();
     features(&broker.address, "upgrade --feature ottla.metadata.version=9").unwrap_err();
-    features(&broker.address, "upgrade --feature ottla.metadata.version=3 --feature streams.version=1").unwrap_err();
+    features(&broker.address, "upgrade --feature ottla.metadata.version=3 --feature streams.version=2").unwrap_err();
     let broker = broker.restart();
     assert_eq!(state(&broker), (1, 1));
 

@@ -34,6 +34,8 @@ pub mod log_fixture;
 pub mod partition_reader;
 pub mod seeds;
 #[cfg(feature = "process")]
+pub mod streams_member;
+#[cfg(feature = "process")]
 pub mod supervisor;
 #[cfg(feature = "process")]
 pub mod tool_broker;

@@ -10,10 +10,11 @@ use state::cluster::{ApiError, ConfigResource, Image};
 
 use super::describe::{self, ConfigSynonym, DescribedConfig};
 use super::share_group::{self as share, OffsetReset};
-use crate::config::keys::key::ConfigType::{Boolean, Int, String as Text};
+use super::streams_group as streams;
+use crate::config::keys::key::ConfigType::{Boolean, Int, List, String as Text};
 use crate::config::keys::key::{Check, ConfigKey as Key, ConfigType, Value};
 use crate::config::keys::key_table;
-use crate::config::keys::no_effect_reasons::{IMMEDIATE_ASSIGNMENT, STREAMS};
+use crate::config::keys::no_effect_reasons::IMMEDIATE_ASSIGNMENT;
 use crate::config::resolved::broker_config::BrokerConfig;
 use crate::config::sources::layers::ValueSource;
 
@@ -80,11 +81,37 @@ static KEYS: &[Key] = &[
         "The session timeout of share group members, in milliseconds.",
     )
     .at_least(1),
-    no_effect("streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
-    no_effect("streams.heartbeat.interval.ms", Int, "5000", STREAMS).at_least(1),
-    no_effect("streams.initial.rebalance.delay.ms", Int, "3000", STREAMS).at_least(0),
-    no_effect("streams.num.standby.replicas", Int, "0", STREAMS).at_least(0),
-    no_effect("streams.session.timeout.ms", Int, "45000", STREAMS).at_least(1),
+    no_effect("streams.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
+    Key::unset("streams.assignor.name", Text, "The task assignor of the streams group.")
+        .check(Check::OneOf(&["sticky"])),
+    Key::broker(
+        streams::HEARTBEAT_INTERVAL_MS,
+        Int,
+        "5000",
+        "The heartbeat interval of streams group members, in milliseconds.",
+    )
+    .at_least(1),
+    Key::broker(
+        streams::INITIAL_DELAY_MS,
+        Int,
+        "3000",
+        "How long the empty streams group waits for more members before it assigns tasks, in milliseconds.",
+    )
+    .at_least(0),
+    Key::broker(streams::STANDBY_REPLICAS, Int, "0", "The number of standby copies of each stateful task.").at_least(0),
+    Key::broker(
+        streams::RACK_AWARE_TAGS,
+        List,
+        "",
+        "The client tags in which the instances that hold the copies of a task should differ.",
+    ),
+    Key::broker(
+        streams::SESSION_TIMEOUT_MS,
+        Int,
+        "45000",
+        "The session timeout of streams group members, in milliseconds.",
+    )
+    .at_least(1),
 ];
 
 /// Keys that have no broker-level default.
@@ -158,6 +185,7 @@ pub(crate) fn validate_group_configs(
             format!("{HEARTBEAT_INTERVAL_MS}={heartbeat_ms} must be less than {SESSION_TIMEOUT_MS}={session_ms}");
         return Err(invalid(message));
     }
+    streams::check_bounds(&broker.streams, configs).map_err(invalid)?;
     share::check_bounds(&broker.share, configs).map_err(invalid)
 }
 
@@ -206,7 +234,7 @@ mod tests {
     #[test]
     fn defaults_pass_their_own_check() {
         for key in KEYS {
-            assert!(key.default.is_some_and(|text| key.parse(text).is_ok()), "{}", key.name);
+            assert!(key.default.is_none_or(|text| key.parse(text).is_ok()), "{}", key.name);
         }
         assert!(KEYS.is_sorted_by_key(|key| key.name));
         assert_eq!(validate_group_configs(&BrokerConfig::for_tests(&[]), &configs(&[])), Ok(()));
@@ -224,6 +252,8 @@ mod tests {
             ("share.isolation.level", "foo", "String must be one of: read_committed, read_uncommitted"),
             ("share.auto.offset.reset", "foo", "earliest"),
             ("errors.deadletterqueue.topic.name", "__dlq", "DLQ topic name must not start with '__'"),
+            ("streams.num.standby.replicas", "3", "less than or equal to group.streams.max.standby.replicas"),
+            ("streams.session.timeout.ms", "1000", "greater than or equal to group.streams.min.session.timeout.ms"),
             ("share.renew.acknowledge.enable", "maybe", "Expected value to be either true or false"),
         ] {
             let rejection = validate_group_configs(&broker, &configs(&[(name, value)])).unwrap_err();

@@ -5,4 +5,5 @@ pub(super) mod client_metrics;
 pub(super) mod describe;
 pub(super) mod group;
 pub(super) mod share_group;
+pub(super) mod streams_group;
 pub(super) mod validate;

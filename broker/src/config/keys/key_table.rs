@@ -16,6 +16,7 @@ use super::sasl::SASL_KEYS;
 use super::schema_registry::REGISTRY_KEYS;
 use super::share::SHARE_KEYS;
 use super::ssl::SSL_KEYS;
+use super::streams::STREAMS_KEYS;
 use super::topic::TOPIC_KEYS;
 use super::transaction::TRANSACTION_KEYS;
 
@@ -27,6 +28,7 @@ pub(crate) fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
         .chain(security_keys)
         .chain(GROUP_KEYS)
         .chain(SHARE_KEYS)
+        .chain(STREAMS_KEYS)
         .chain(LOG_KEYS)
         .chain(TRANSACTION_KEYS)
         .chain(OTTLA_KEYS)

@@ -18,6 +18,7 @@ pub(super) mod sasl;
 mod schema_registry;
 mod share;
 pub(super) mod ssl;
+mod streams;
 pub(super) mod support;
 pub(super) mod topic;
 mod transaction;

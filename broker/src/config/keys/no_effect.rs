@@ -6,7 +6,7 @@
 use super::key::ConfigType::{Boolean, Double, Int, List, Long};
 use super::key::{ConfigKey as Key, ConfigType};
 use super::no_effect_reasons::{
-    CLEANER, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE_STATE, STREAMS, THREADS, TIERED,
+    CLEANER, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE_STATE, THREADS, TIERED,
 };
 
 const BUFFERS: &str = "buffers are sized to fit each write";
@@ -25,7 +25,7 @@ pub(crate) static NO_EFFECT_KEYS: &[Key] = &[
     no_effect("group.consumer.assignor.offload.enable", Boolean, "true", IMMEDIATE_ASSIGNMENT),
     no_effect("group.coordinator.cached.buffer.max.bytes", Int, "1048588", BUFFERS).at_least(524_288),
     no_effect("group.share.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
-    no_effect("group.streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
+    no_effect("group.streams.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     no_effect("log.cleaner.io.buffer.load.factor", Double, "0.9", CLEANER),
     no_effect("log.cleaner.io.buffer.size", Int, "524288", CLEANER).at_least(0),
     no_effect("log.cleaner.threads", Int, "1", CLEANER).at_least(0),

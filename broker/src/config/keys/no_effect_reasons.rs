@@ -8,7 +8,8 @@ pub(super) const FETCHERS: &str = "a broker always uses one fetcher per source b
 pub(super) const METRICS: &str = "JMX and metrics reporters are not supported";
 pub(super) const SHARE_STATE: &str =
     "share coordinators write uncompressed snapshots to a compacted topic, without tuning";
-pub(in crate::config) const STREAMS: &str = "the streams rebalance protocol (KIP-1071) is not supported";
+pub(in crate::config) const STICKY_ASSIGNOR: &str =
+    "tasks are assigned at once by the sticky assignor, without warm-up tasks";
 pub(super) const THREADS: &str = "thread pools are sized from the available CPUs";
 pub(super) const TIERED: &str = "tiered storage is not supported";
 

@@ -5,7 +5,7 @@
 //! the broker appear to honor it. An empty value counts as unset.
 
 use super::key_table;
-use super::no_effect_reasons::{CLEANER, METRICS, SHARE_STATE, STREAMS, THREADS, TIERED};
+use super::no_effect_reasons::{CLEANER, METRICS, SHARE_STATE, STICKY_ASSIGNOR, THREADS, TIERED};
 use super::per_listener::listener_key;
 
 /// How an unimplemented setting is handled.
@@ -150,7 +150,13 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("group.share.*", NoEffect("share groups are always enabled, and are assigned at once by the simple assignor")),
     ("share.fetch.purgatory.purge.interval.requests", NoEffect(PURGATORY)),
     ("share.*", NoEffect(SHARE_STATE)),
-    ("group.streams.*", NoEffect(STREAMS)),
+    (
+        "group.streams.topology.description.plugin.class",
+        NoEffect("Java plug-ins cannot be loaded, so topology descriptions are not stored"),
+    ),
+    ("group.streams.task.offset.interval.ms", NoEffect("members report their task offsets once a minute")),
+    ("group.streams.min.task.offset.interval.ms", NoEffect("members report their task offsets once a minute")),
+    ("group.streams.*", NoEffect(STICKY_ASSIGNOR)),
     ("transaction.state.log.load.buffer.size", NoEffect("transactions are loaded in fixed-size chunks")),
     (
         "transaction.two.phase.commit.enable",

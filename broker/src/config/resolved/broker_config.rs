@@ -18,6 +18,7 @@ use super::log_dirs::LogDirsConfig;
 use super::membership::Membership;
 use super::quota_windows::QuotaWindows;
 use super::share_config::ShareConfig;
+use super::streams_config::StreamsConfig;
 use super::subsystems::{CleanerConfig, DiskConfig, LeaderRebalanceConfig, ReplicationThrottles, StateTopicConfig};
 use super::topic_config::{TopicConfig, TopicValues};
 use super::typed_reader::{TypedReader, or_report};
@@ -93,6 +94,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) offsets_topic_segment_bytes: i32,
     pub(crate) group: GroupConfig,
     pub(crate) share: ShareConfig,
+    pub(crate) streams: StreamsConfig,
     pub(crate) transactions_topic: StateTopicConfig,
     pub(crate) transaction: TransactionConfig,
     /// `transaction.partition.verification.enable`.
@@ -143,9 +145,7 @@ impl BrokerConfig {
         let node_id = or_report(values.node_id(), &mut problems);
         let log_dirs = or_report(values.log_dirs(), &mut problems);
         let network = values.network(&log_dirs.metadata_dir, &mut problems);
-        let limits = values.limits();
-        let (group, topic_values) = (values.group(&limits), TopicConfig::default_values(&layers));
-        problems.extend(group_config_conflicts(&group).into_iter().map(str::to_owned));
+        let (limits, topic_values) = (values.limits(), TopicConfig::default_values(&layers));
         let config = BrokerConfig {
             node_id,
             has_node_id: values.configured_node_id().is_some(),
@@ -180,8 +180,9 @@ impl BrokerConfig {
             offsets_topic_num_partitions: values.int("offsets.topic.num.partitions"),
             offsets_topic_replication_factor: values.short("offsets.topic.replication.factor"),
             offsets_topic_segment_bytes: values.segment_bytes("offsets.topic.segment.bytes"),
-            group,
+            group: values.group(&limits),
             share: values.share(),
+            streams: values.streams(),
             transactions_topic: values.transactions_topic(),
             transaction: values.transaction(&limits),
             transaction_partition_verification: values.flag("transaction.partition.verification.enable"),
@@ -208,6 +209,7 @@ impl BrokerConfig {
             topic_values,
             layers,
         };
+        problems.extend(group_config_conflicts(&config.group).into_iter().map(str::to_owned));
         if problems.is_empty() { Ok(config) } else { Err(problems) }
     }
 

@@ -9,6 +9,7 @@ pub(super) mod network_config;
 pub(super) mod quota_windows;
 mod sample_client_settings;
 pub(super) mod share_config;
+pub(super) mod streams_config;
 pub(super) mod subsystems;
 pub(super) mod topic_config;
 pub(super) mod typed_reader;

@@ -234,6 +234,9 @@ impl TypedReader<'_> {
                 .and_then(|name| MigrationPolicy::from_name(&name))
                 .unwrap_or_default(),
             share_max_session_timeout_ms: self.int("group.share.max.session.timeout.ms"),
+            streams_max_session_timeout_ms: self
+                .int("group.streams.max.session.timeout.ms")
+                .max(self.int("group.streams.session.timeout.ms")),
             offset_metadata_max_bytes: self.size("offset.metadata.max.bytes"),
             offsets_retention_ms: self.integer("offsets.retention.minutes").saturating_mul(60_000),
             offsets_retention_check_interval_ms: self.unsigned("offsets.retention.check.interval.ms"),

@@ -7,6 +7,7 @@ mod fixture;
 mod group_requests;
 mod permissions;
 mod share_requests;
+mod streams_requests;
 mod topic_requests;
 mod unauthorized;
 mod zero_copy;

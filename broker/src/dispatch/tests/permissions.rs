@@ -12,6 +12,7 @@ use super::cluster_requests::{TOPIC_RESOURCE, describe_configs, incremental_alte
 use super::fixture::{EXISTING, Fixture, MISSING};
 use super::group_requests::*;
 use super::share_requests::*;
+use super::streams_requests::*;
 use super::topic_requests::*;
 
 /// An operation, a resource type, and the error returned without that permission.
@@ -83,6 +84,8 @@ fn permission_cases() -> Vec<(&'static [RequiredPermission], &'static str, ApiCa
         (&[READ_GROUP, DESCRIBE], EXISTING, api_case(&[], share_group_heartbeat)),
         (&[DESCRIBE_GROUP, DESCRIBE], EXISTING, api_case(&[], share_group_describe)),
         (&[READ_GROUP, READ], EXISTING, api_case(&[], share_fetch)),
+        (&[READ_GROUP, DESCRIBE], EXISTING, api_case(&[], streams_group_heartbeat)),
+        (&[DESCRIBE_GROUP, DESCRIBE], EXISTING, api_case(&[], streams_group_describe)),
     ]
 }
 
@@ -103,6 +106,7 @@ async fn each_api_requires_exactly_its_permissions() {
                 let name = match kind {
                     ResourceType::Cluster => CLUSTER_NAME,
                     ResourceType::Group if is_share_api(api_case.key) => SHARE_GROUP,
+                    ResourceType::Group if is_streams_api(api_case.key) => STREAMS_GROUP,
                     _ => name,
                 };
                 (user(case_index, missing), *operation, *kind, name)

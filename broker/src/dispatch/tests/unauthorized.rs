@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 
 use super::api_case::{ApiCase, RequestParams};
 use super::fixture::{EXISTING, Fixture, MISSING};
-use super::{ROUTES, cluster_requests, group_requests, share_requests, topic_requests};
+use super::{ROUTES, cluster_requests, group_requests, share_requests, streams_requests, topic_requests};
 
 const UNAUTHORIZED_USER: &str = "nobody";
 
@@ -55,7 +55,13 @@ async fn assert_reveals_nothing(fixture: &Fixture, case: &ApiCase, version: i16,
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_api_reveals_resources_to_an_unauthorized_client() {
     let fixture = Fixture::start().await;
-    let cases = [topic_requests::cases(), group_requests::cases(), share_requests::cases(), cluster_requests::cases()];
+    let cases = [
+        topic_requests::cases(),
+        group_requests::cases(),
+        share_requests::cases(),
+        streams_requests::cases(),
+        cluster_requests::cases(),
+    ];
     let cases: Vec<ApiCase> = cases.into_iter().flatten().collect();
     for route in ROUTES.iter() {
         for version in route.versions.clone() {

@@ -1,4 +1,4 @@
-//! `/api/groups`: consumer groups and share groups, their offsets and their lag.
+//! `/api/groups`: groups of every type, their offsets and their lag.
 
 mod lag;
 mod lag_history;

@@ -32,7 +32,7 @@ pub(crate) use destination::append_dead_letters;
 pub(crate) use resume::resume_dead_letters;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
-/// How long an error that a leader election would cure is retried before it counts as a problem.
+/// How long an error that a leader election would resolve is retried before it counts as a problem.
 const TRANSIENT_ERROR_TIMEOUT: Duration = Duration::from_secs(10);
 /// A problem is logged again if it returns after this long.
 const PROBLEM_RETENTION: Duration = Duration::from_secs(60);

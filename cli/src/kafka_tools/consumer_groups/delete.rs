@@ -47,11 +47,15 @@ pub(in crate::kafka_tools) fn print_deletions(
 }
 
 pub(super) async fn offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
-    let id = parsed.required("group")?;
+    delete_topic_offsets(cluster, parsed.required("group")?, parsed.values("topic").collect()).await
+}
+
+/// Deletes a group's offsets in topics that are written as `name` or `name:0,1`, and prints a row for each partition.
+pub(in crate::kafka_tools) async fn delete_topic_offsets(cluster: &Cluster, id: &str, topics: Vec<&str>) -> Outcome {
     // The topic, partition and error of each row.
     let mut rows: Vec<(String, String, Option<String>)> = Vec::new();
     let mut wanted = Vec::new();
-    for text in parsed.values("topic") {
+    for text in topics {
         match partition_args::parse(text)? {
             (_, Some(_)) => wanted.extend(partition_args::resolve(cluster, std::iter::once(text)).await?),
             (topic, None) => match topics::partitions(cluster, topic).await {

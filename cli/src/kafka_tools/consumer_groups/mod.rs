@@ -8,10 +8,11 @@ mod reset_file;
 
 use client::Cluster;
 
-pub(super) use self::delete::print_deletions;
+pub(super) use self::delete::{delete_topic_offsets, print_deletions};
 pub(super) use self::describe::{coordinator_label, format_assignment};
 pub(super) use self::list::filter_values;
-pub(super) use self::reset::{plan_absolute_reset, reset_table};
+pub(super) use self::reset::{plan_absolute_reset, plan_reset, read_file, reset_table, validate_plan};
+pub(super) use self::reset_file::{Plan, write as reset_csv};
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
@@ -20,7 +21,7 @@ use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_text;
 
 /// The options that select the target of `--reset-offsets`.
-const SCENARIOS: [&str; 8] =
+pub(super) const SCENARIOS: [&str; 8] =
     ["to-offset", "shift-by", "to-datetime", "by-duration", "to-earliest", "to-latest", "to-current", "from-file"];
 
 pub(crate) const FLAGS: &[Flag] = &[

@@ -87,7 +87,10 @@ pub(in crate::kafka_tools) fn reset_table(plans: &BTreeMap<String, Plan>) -> Str
 
 /// Reads the `--from-file` CSV file. An invalid file makes this tool exit with 1, although Kafka's tool exits with 0
 /// after most errors, so that a script does not continue as if the offsets had been reset.
-fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
+pub(in crate::kafka_tools) fn read_file(
+    path: &str,
+    only_group: Option<&str>,
+) -> Result<BTreeMap<String, Plan>, Failure> {
     let read = read_text(path).map_err(|failure| failure.to_string());
     let read = read.and_then(|text| reset_file::read(&text, only_group).map_err(|cause| format!("{path}: {cause}")));
     read.or_else(|cause| {
@@ -97,7 +100,11 @@ fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Pl
 }
 
 /// Validates a group's plan from the file against the cluster.
-async fn validate_plan(cluster: &Cluster, plan: Option<Plan>, id: &str) -> Result<Plan, Failure> {
+pub(in crate::kafka_tools) async fn validate_plan(
+    cluster: &Cluster,
+    plan: Option<Plan>,
+    id: &str,
+) -> Result<Plan, Failure> {
     let Some(plan) = plan else {
         return print_group_error(&format!("No reset plan for group {id} found.")).map(|()| Plan::new());
     };
@@ -110,6 +117,16 @@ async fn plan(cluster: &Cluster, parsed: &ParsedArgs, id: &str) -> Result<Plan, 
         true => fetch_committed(cluster, id, None).await?.into_keys().collect(),
         false => partition_args::resolve(cluster, parsed.values("topic")).await?,
     };
+    plan_reset(cluster, parsed, id, partitions).await
+}
+
+/// Plans a reset of `partitions` for every scenario except `--from-file`.
+pub(in crate::kafka_tools) async fn plan_reset(
+    cluster: &Cluster,
+    parsed: &ParsedArgs,
+    id: &str,
+    partitions: Vec<TopicPartition>,
+) -> Result<Plan, Failure> {
     if ["to-earliest", "to-latest", "to-datetime", "by-duration"].iter().any(|scenario| parsed.has(scenario)) {
         return plan_absolute_reset(cluster, parsed, partitions).await;
     }

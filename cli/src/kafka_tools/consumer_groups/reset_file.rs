@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use client::TopicPartition;
 
 /// The target offset of each partition.
-pub(super) type Plan = BTreeMap<TopicPartition, i64>;
+pub(in crate::kafka_tools) type Plan = BTreeMap<TopicPartition, i64>;
 
 /// The accepted cell separators. Spreadsheets write semicolons in locales with a decimal comma, and tabs when copying
 /// to the clipboard.
@@ -105,7 +105,7 @@ fn parse_quoted_cell(mut text: &str) -> Option<(String, &str)> {
 }
 
 /// Formats the plans as CSV that [`read`] accepts.
-pub(super) fn write(plans: &BTreeMap<String, Plan>, has_groups: bool) -> String {
+pub(in crate::kafka_tools) fn write(plans: &BTreeMap<String, Plan>, has_groups: bool) -> String {
     let mut text = String::new();
     for (id, plan) in plans {
         let group = match has_groups {

@@ -6,6 +6,7 @@ mod show;
 use client::{ClientError, Cluster};
 use protocol::messages::list_groups::ListedGroup;
 
+pub(super) use self::show::{Column, NAME_WIDTH, table};
 use super::consumer_groups::print_group_error;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};

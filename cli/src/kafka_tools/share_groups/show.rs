@@ -12,13 +12,13 @@ use crate::error::Outcome;
 use crate::terminal_output::print_text;
 
 /// The minimum width of a column of names.
-const NAME_WIDTH: usize = 15;
+pub(crate) const NAME_WIDTH: usize = 15;
 
 /// A column's heading, its minimum width and its cells.
-pub(super) struct Column(pub(super) &'static str, pub(super) usize, pub(super) Vec<String>);
+pub(crate) struct Column(pub(crate) &'static str, pub(crate) usize, pub(crate) Vec<String>);
 
 /// Formats a table as Kafka's tool does: each line follows a line break, and the last column is not padded.
-pub(super) fn table(columns: &[Column]) -> String {
+pub(crate) fn table(columns: &[Column]) -> String {
     let mut lines = vec![String::new(); columns.first().map_or(0, |column| column.2.len()) + 1];
     for (index, Column(heading, min_width, cells)) in columns.iter().enumerate() {
         let width = cells.iter().map(|cell| cell.chars().count()).max().unwrap_or(0).max(*min_width);

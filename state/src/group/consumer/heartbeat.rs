@@ -23,7 +23,7 @@ use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, Rebalanc
 /// minutes.
 const WAITING_INTERVAL_DIVISOR: u64 = 32;
 /// The minimum heartbeat interval of a member that waits for partitions.
-const WAITING_INTERVAL_MIN_MS: u64 = 50;
+pub(crate) const WAITING_INTERVAL_MIN_MS: u64 = 50;
 
 /// The group epoch before the first bump. As in Kafka, the first epoch sent to a member is 2; epoch 1 is never sent.
 const EPOCH_BEFORE_FIRST: i32 = 1;
@@ -397,7 +397,7 @@ impl ConsumerGroup {
         let interval_ms = u64::try_from(heartbeat_interval_ms).unwrap_or(0);
         let next_interval_ms = if current.state == MemberState::UnreleasedPartitions {
             let waited_ms = now_ms.saturating_sub(*timers.waiting_since_ms.get_or_insert(now_ms));
-            (waited_ms / WAITING_INTERVAL_DIVISOR).max(WAITING_INTERVAL_MIN_MS).min(interval_ms)
+            waiting_interval_ms(waited_ms).min(interval_ms)
         } else {
             timers.waiting_since_ms = None;
             interval_ms
@@ -407,6 +407,11 @@ impl ConsumerGroup {
         }
         i32::try_from(next_interval_ms).unwrap_or(i32::MAX)
     }
+}
+
+/// The heartbeat interval of a member that has waited `waited_ms` for other members to release its partitions or tasks.
+pub(crate) fn waiting_interval_ms(waited_ms: u64) -> u64 {
+    (waited_ms / WAITING_INTERVAL_DIVISOR).max(WAITING_INTERVAL_MIN_MS)
 }
 
 /// Validates the member epoch of a request.

@@ -26,6 +26,7 @@ mod state;
 mod subscription;
 
 pub(crate) use commit::CommitScope;
+pub(crate) use heartbeat::{WAITING_INTERVAL_MIN_MS, waiting_interval_ms};
 pub(crate) use migration::upgrade;
 pub(crate) use state::{ConsumerGroup, Member};
 

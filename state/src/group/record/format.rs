@@ -1,10 +1,11 @@
 //! Encodes and decodes `__consumer_offsets` records. Writes the versions that Kafka writes and reads all earlier ones.
 
 use bytes::Bytes;
-use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
+use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue, Versioned};
 
 use super::consumer::ConsumerRecord;
 use super::share::{SHARE_KEYS, ShareRecord};
+use super::streams::{STREAMS_KEYS, StreamsRecord};
 use super::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
 
 const OFFSET_KEY_VERSION: i16 = 1;
@@ -33,6 +34,7 @@ impl GroupRecord {
             }
             GroupRecord::Consumer { group_id, record } => Some(record.encode(group_id)),
             GroupRecord::Share { group_id, record } => Some(record.encode(group_id)),
+            GroupRecord::Streams { group_id, record } => Some(record.encode(group_id)),
             GroupRecord::TxnEnd { .. } => None,
         }
     }
@@ -40,7 +42,7 @@ impl GroupRecord {
     /// Decodes a record. `producer` is the batch's producer ID and epoch, if the batch is transactional.
     ///
     /// # Errors
-    /// [`UnknownRecord`] for unsupported record types (streams groups) and malformed bytes.
+    /// [`UnknownRecord`] for unsupported record types and malformed bytes.
     pub fn decode(
         key: &[u8],
         value: Option<&[u8]>,
@@ -67,6 +69,10 @@ impl GroupRecord {
                 let (group_id, record) = ShareRecord::decode(key, value)?;
                 Ok(GroupRecord::Share { group_id, record })
             }
+            Some(version) if STREAMS_KEYS.contains(&version) => {
+                let (group_id, record) = StreamsRecord::decode(key, value)?;
+                Ok(GroupRecord::Streams { group_id, record })
+            }
             _ => {
                 let (group_id, record) = ConsumerRecord::decode(key, value)?;
                 Ok(GroupRecord::Consumer { group_id, record })
@@ -75,8 +81,20 @@ impl GroupRecord {
     }
 }
 
-pub(super) fn read<V: internal::Versioned>(bytes: &[u8]) -> Result<V, UnknownRecord> {
+pub(super) fn read<V: Versioned>(bytes: &[u8]) -> Result<V, UnknownRecord> {
     internal::decode(Bytes::copy_from_slice(bytes)).map_err(|_| UnknownRecord)
+}
+
+/// Encodes a record of a share group or streams group, whose key and value each have only one version.
+pub(super) fn encode<K: Versioned, V: Versioned>(key: &K, value: Option<V>) -> (Bytes, Option<Bytes>) {
+    (internal::encode(key, *K::VERSIONS.start()), value.map(|value| internal::encode(&value, *V::VERSIONS.start())))
+}
+
+pub(super) fn read_value<V: Versioned, T>(
+    value: Option<&[u8]>,
+    convert: impl Fn(V) -> T,
+) -> Result<Option<T>, UnknownRecord> {
+    Ok(value.map(read).transpose()?.map(convert))
 }
 
 fn offset_key(key: &OffsetKey) -> Bytes {
@@ -236,7 +254,7 @@ mod tests {
 
     #[test]
     fn unsupported_and_malformed_records_are_unknown() {
-        assert_eq!(GroupRecord::decode(b"\0\x11\0\x01g", None, None), Err(UnknownRecord), "a streams group");
+        assert_eq!(GroupRecord::decode(b"\0\x63\0\x01g", None, None), Err(UnknownRecord), "a future record type");
         assert_eq!(GroupRecord::decode(b"\0", None, None), Err(UnknownRecord));
         assert_eq!(GroupRecord::decode(b"\0\x01\0\x01g", None, None), Err(UnknownRecord), "a truncated key");
     }

@@ -1,12 +1,15 @@
 //! The group coordinator's log records, stored in `__consumer_offsets` in Kafka's format.
 //!
 //! This file defines the records of offsets and classic groups, and `consumer.rs` those of consumer protocol groups.
-//! `format.rs` and `consumer_format.rs` encode and decode them. `share.rs` has the records of share groups.
+//! `format.rs` and `consumer_format.rs` encode and decode them. `share.rs` and `streams.rs` have the
+//! records of share groups and streams groups.
 
 mod consumer;
 mod consumer_format;
 mod format;
 mod share;
+mod streams;
+mod tasks;
 
 use bytes::Bytes;
 use protocol::Uuid;
@@ -14,11 +17,13 @@ use protocol::Uuid;
 pub use consumer::*;
 pub use format::UnknownRecord;
 pub use share::{ShareAssignment, ShareMemberMetadata, ShareRecord, SharedTopics};
+pub use streams::StreamsRecord;
+pub use tasks::{CurrentTasks, TaskId, Tasks};
 
 /// One record of `__consumer_offsets`.
 ///
 /// Records are self-contained and only their order matters, so a long list may be split over several batches.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum GroupRecord {
     /// A committed offset, or its tombstone if the value is `None`.
     OffsetCommit {
@@ -67,6 +72,13 @@ pub enum GroupRecord {
         group_id: String,
         /// The record's content.
         record: ShareRecord,
+    },
+    /// A record of a streams group (KIP-1071).
+    Streams {
+        /// The group ID.
+        group_id: String,
+        /// The record's content.
+        record: StreamsRecord,
     },
 }
 
@@ -152,6 +164,7 @@ impl GroupRecord {
             GroupRecord::TxnEnd { .. } => 0,
             GroupRecord::Consumer { group_id, record } => group_id.len() + record.size_bytes(),
             GroupRecord::Share { group_id, record } => group_id.len() + record.size_bytes(),
+            GroupRecord::Streams { group_id, record } => group_id.len() + record.size_bytes(),
             GroupRecord::GroupMetadata { group_id, value } => {
                 group_id.len() + value.as_ref().map_or(0, GroupMetadata::size_bytes)
             }
@@ -168,7 +181,8 @@ impl GroupRecord {
             | GroupRecord::TxnEnd { .. }
             | GroupRecord::GroupMetadata { .. }
             | GroupRecord::Consumer { .. }
-            | GroupRecord::Share { .. } => None,
+            | GroupRecord::Share { .. }
+            | GroupRecord::Streams { .. } => None,
         }
     }
 }

@@ -9,11 +9,11 @@ use protocol::internal::{
     ShareGroupMemberMetadataValue, ShareGroupMetadataKey, ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey,
     ShareGroupStatePartitionMetadataValue, ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue,
     ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue, SharedTopicPartition,
-    SharedTopicPartitions, TopicPartitionsInfo, Versioned,
+    SharedTopicPartitions, TopicPartitionsInfo,
 };
 
 use super::consumer::{Assignment, ConsumerGroupEpoch};
-use super::format::{UnknownRecord, read};
+use super::format::{UnknownRecord, encode, read, read_value};
 
 const MEMBER_KEY: i16 = 10;
 const EPOCH_KEY: i16 = 11;
@@ -23,7 +23,6 @@ const CURRENT_KEY: i16 = 14;
 const TOPICS_KEY: i16 = 15;
 /// The key versions of all share group records.
 pub(super) const SHARE_KEYS: std::ops::RangeInclusive<i16> = MEMBER_KEY..=TOPICS_KEY;
-const VALUE_VERSION: i16 = 0;
 
 /// One record of a share group. A value of `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -185,14 +184,6 @@ impl ShareRecord {
             _ => return Err(UnknownRecord),
         })
     }
-}
-
-fn encode<K: Versioned, V: Versioned>(key: &K, value: Option<V>) -> (Bytes, Option<Bytes>) {
-    (internal::encode(key, *K::VERSIONS.start()), value.map(|value| internal::encode(&value, VALUE_VERSION)))
-}
-
-fn read_value<V: Versioned, T>(value: Option<&[u8]>, convert: impl Fn(V) -> T) -> Result<Option<T>, UnknownRecord> {
-    Ok(value.map(read).transpose()?.map(convert))
 }
 
 fn to_list(assignment: Assignment) -> Vec<SharedTopicPartitions> {

@@ -10,6 +10,8 @@ mod rebalance_time;
 mod reload;
 mod retention;
 mod static_members;
+mod streams_protocol;
+mod streams_simulation;
 mod transactions;
 
 use std::collections::BTreeMap;

@@ -4,12 +4,18 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Comparator;
 import java.util.Map;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.stream.Stream;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.common.TopicPartition;
 
 /**
  * Repeatedly kills a word count application while input arrives, and checks that each word is counted exactly once.
- * Usage: {@code WordCountCrashTest HOST:PORT SCRATCH [SEED]}
+ * With the streams protocol, a second instance holds standby tasks, and the application starts and ends in the classic
+ * protocol.
+ * Usage: {@code WordCountCrashTest HOST:PORT SCRATCH PROTOCOL [SEED]}
  */
 public final class WordCountCrashTest {
     private static final int PARTITIONS = 4;
@@ -18,26 +24,44 @@ public final class WordCountCrashTest {
     private static final int MAX_KILL_ATTEMPTS = 10;
 
     private final String broker;
-    private final Path state;
-    private final JavaProcess program;
+    private final Path scratch;
+    private final String lines;
+    private final String words;
+    private final String application;
     private final Counts counts;
+    private JavaProcess program;
 
     private WordCountCrashTest(String broker, Path scratch, String lines, String words, String application) {
         this.broker = broker;
-        state = scratch.resolve("state");
-        File log = scratch.resolve("wordcount.log").toFile();
-        program = new JavaProcess(log, "WordCount", broker, application, state.toString(), lines, words);
+        this.scratch = scratch;
+        this.lines = lines;
+        this.words = words;
+        this.application = application;
         counts = new Counts(broker, words);
     }
 
+    /** Starts an instance whose state directory and log are called {@code name}. */
+    private JavaProcess start(String name, String protocol) throws IOException {
+        File log = scratch.resolve(name + ".log").toFile();
+        JavaProcess instance = new JavaProcess(log, "WordCount", broker, application, scratch.resolve(name).toString(), lines, words, protocol);
+        instance.start();
+        return instance;
+    }
+
     public static void main(String[] args) throws Exception {
-        long seed = args.length > 2 ? Long.parseLong(args[2]) : ThreadLocalRandom.current().nextLong(1000000);
+        long seed = args.length > 3 ? Long.parseLong(args[3]) : ThreadLocalRandom.current().nextLong(1000000);
         System.out.println("seed " + seed);
         String lines = "lines-" + seed, words = "counts-" + seed;
         Topics.create(args[0], PARTITIONS, lines, words);
         WordCountCrashTest test = new WordCountCrashTest(args[0], new File(args[1]).toPath(), lines, words, "wordcount-" + seed);
         try (LineProducer written = new LineProducer(args[0], lines, seed)) {
-            test.injectFailures();
+            test.program = test.start("wordcount", "classic");
+            test.awaitProgress("started");
+            if (args[2].equals("streams")) {
+                test.injectFailuresInStreamsProtocol();
+            } else {
+                test.injectFailures();
+            }
             test.verifyOutput(written.stop(), words);
         } catch (Throwable thrown) {
             thrown.printStackTrace(System.out);
@@ -46,20 +70,53 @@ public final class WordCountCrashTest {
         System.exit(0);
     }
 
+    private void injectFailuresInStreamsProtocol() throws Exception {
+        changeProtocol("streams");
+        JavaProcess second = start("second", "streams");
+        Harness.until("both instances run tasks", () -> {
+            second.checkAlive();
+            return Files.isDirectory(scratch.resolve("second").resolve(application).resolve("1_0"));
+        });
+        awaitProgress("a second instance joined");
+        injectFailures();
+        awaitProgress("restarted");
+        second.kill();
+        counts.reader.mark();
+        awaitProgress("the second instance was killed, and its standby took over");
+        changeProtocol("classic");
+    }
+
+    /** A group changes its protocol only while it is empty, which is also when an admin client may commit offsets. */
+    private void changeProtocol(String protocol) throws Exception {
+        program.stop();
+        try (Admin admin = Admin.create(Map.of("bootstrap.servers", broker))) {
+            Harness.until("the group is empty", () -> {
+                try {
+                    admin.alterConsumerGroupOffsets(application, Map.of(new TopicPartition(words, 0), new OffsetAndMetadata(0))).all().get();
+                    return true;
+                } catch (ExecutionException hasMembers) {
+                    return false;
+                }
+            });
+        }
+        program = start("wordcount", protocol);
+        awaitProgress("changed to the " + protocol + " protocol");
+    }
+
     private void injectFailures() throws Exception {
-        program.start();
-        awaitProgress("started");
         killInTransaction("killed in a transaction");
         program.start();
         awaitProgress("restarted");
         killInTransaction("killed in a transaction, and its state is lost");
-        deleteRecursively(state);
+        deleteRecursively(scratch.resolve("wordcount"));
         program.start();
         awaitProgress("restarted without local state");
-        Harness.until("a transaction is open", counts.reader::hasOpenTransaction);
-        Harness.restartBroker();
-        counts.reader.mark();
-        awaitProgress("broker killed and restarted");
+        for (int node = 1; node <= Integer.parseInt(System.getenv("NODES")); node++) {
+            Harness.until("a transaction is open", counts.reader::hasOpenTransaction);
+            Harness.restartBroker();
+            counts.reader.mark();
+            awaitProgress("broker " + node + " killed and restarted");
+        }
         killInTransaction("killed in a transaction");
         program.start();
     }

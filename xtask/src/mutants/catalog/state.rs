@@ -86,8 +86,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "stale-commit-partially-stored",
         file: "state/src/group/commit.rs",
-        find: "scope.check(topic.topic_id, partition.partition_index)?;",
-        replace: "let _ = scope.check(topic.topic_id, partition.partition_index);",
+        find: "scope.check(topic.topic_id, partition.partition_index)?,",
+        replace: "scope.check(topic.topic_id, partition.partition_index).unwrap_or(()),",
         package: "state",
         target: "lib",
         test: "group::tests::consumer_protocol::stale_epoch_on_one_partition_fails_the_whole_commit",

@@ -1,28 +1,32 @@
-//! Describes a group and its members, for the classic, consumer and share protocols.
+//! Describes a group and its members, whatever its type.
 
 use std::collections::BTreeMap;
 
+use client::StreamsInputs;
 use protocol::ErrorCode;
 use protocol::internal::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_group_describe::Member as ConsumerMember;
 use protocol::messages::describe_groups::DescribedGroupMember;
-use protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest};
+use protocol::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
+};
 use serde::Serialize;
 
 use super::super::ApiError;
 use super::super::kafka_client::ConsoleSession;
 use super::group_error;
 use super::share::SHARE;
-use crate::features::SHARE_GROUPS_VERSION;
+use crate::features::{SHARE_GROUPS_VERSION, STREAMS_GROUPS_VERSION};
 
 /// The protocol type of consumers, in both group protocols.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
+const STREAMS: &str = "streams";
 
 /// A group of any protocol.
 pub(super) struct Group {
     pub(super) id: String,
     pub(super) state: String,
-    /// "classic", "consumer" (KIP-848) or "share" (KIP-932).
+    /// "classic", "consumer" (KIP-848), "share" (KIP-932) or "streams" (KIP-1071).
     pub(super) protocol: &'static str,
     pub(super) protocol_type: String,
     /// The partition assignment strategy.
@@ -54,12 +58,16 @@ pub(super) async fn describe(session: &ConsoleSession, coordinator: i32, id: &st
             members: found.members.into_iter().map(consumer_member).collect(),
         }),
         // The group uses another protocol or does not exist.
-        ErrorCode::GROUP_ID_NOT_FOUND => match describe_classic(session, coordinator, id).await {
-            Err(error) if error.is(ErrorCode::GROUP_ID_NOT_FOUND) => {
-                describe_share_group(session, coordinator, id).await
+        ErrorCode::GROUP_ID_NOT_FOUND => {
+            let is_missing = |found: &Result<Group, ApiError>| {
+                found.as_ref().is_err_and(|error| error.is(ErrorCode::GROUP_ID_NOT_FOUND))
+            };
+            let mut found = describe_classic(session, coordinator, id).await;
+            if is_missing(&found) {
+                found = describe_streams_group(session, coordinator, id).await;
             }
-            found => found,
-        },
+            if is_missing(&found) { describe_share_group(session, coordinator, id).await } else { found }
+        }
         code => Err(ApiError::from_code(code, found.error_message)),
     }
 }
@@ -97,6 +105,37 @@ pub(super) async fn describe_share_group(
         protocol: SHARE,
         protocol_type: SHARE.to_owned(),
         assignor: found.assignor_name,
+        members: members.collect(),
+    })
+}
+
+/// Lists the partitions that each member's active tasks read.
+async fn describe_streams_group(session: &ConsoleSession, coordinator: i32, id: &str) -> Result<Group, ApiError> {
+    let image = session.image();
+    // A broker of the previous release does not know the request.
+    if image.metadata_version() < STREAMS_GROUPS_VERSION {
+        return Err(group_error(id, ErrorCode::GROUP_ID_NOT_FOUND));
+    }
+    let request = StreamsGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() };
+    let found = session.send_to(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
+    if found.error_code != ErrorCode::NONE {
+        return Err(group_error(id, found.error_code));
+    }
+    let inputs = StreamsInputs::of(&found);
+    let members = found.members.into_iter().map(|member| Member {
+        assigned: inputs
+            .partitions(&member.assignment, |name| image.topic(name).map_or(0, |topic| topic.partition_count())),
+        id: member.member_id,
+        instance_id: member.instance_id,
+        client_id: member.client_id,
+        host: member.client_host,
+    });
+    Ok(Group {
+        id: found.group_id,
+        state: found.group_state,
+        protocol: STREAMS,
+        protocol_type: STREAMS.to_owned(),
+        assignor: found.assignor_name.unwrap_or_default(),
         members: members.collect(),
     })
 }
