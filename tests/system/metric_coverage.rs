@@ -195,6 +195,10 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
     }
     commit_expire_and_delete_offsets(&connection, "work").await;
     exercise_groups_and_admin(&cluster, member).await;
+    let mut streams_member = StreamsMember::new("one");
+    streams_member.heartbeat(&cluster).await;
+    observed.scrape(&broker);
+    streams_member.leave(&cluster).await;
     exercise_transactions(&broker, &cluster, observed).await;
     leave_requests_pending(&broker, observed).await;
     broker.await_line(&["INFO", "compacted", "latest"]);
@@ -274,7 +278,6 @@ async fn exercise_groups_and_admin(cluster: &Cluster, mut member: GroupConsumer)
     member.next(DEADLINE).await.unwrap().expect("a record of another topic");
     member.commit().await.unwrap();
     member.leave().await.unwrap();
-    StreamsMember::new("one").heartbeat(cluster).await;
     let connection = cluster.any().await.unwrap();
     let add_partitions = CreatePartitionsTopic { name: "small".into(), count: 2, assignments: None };
     let request = CreatePartitionsRequest { topics: vec![add_partitions], timeout_ms: 10_000, validate_only: false };
