@@ -176,6 +176,7 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
     let broker = BrokerProcess::start(&[
         "offsets.topic.num.partitions=2",
         "offsets.retention.check.interval.ms=20",
+        "group.streams.initial.rebalance.delay.ms=0",
         "log.cleaner.backoff.ms=20",
         "log.cleaner.min.cleanable.ratio=0.01",
         "log.roll.ms=50",
@@ -195,10 +196,7 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
     }
     commit_expire_and_delete_offsets(&connection, "work").await;
     exercise_groups_and_admin(&cluster, member).await;
-    let mut streams_member = StreamsMember::new("one");
-    streams_member.heartbeat(&cluster).await;
-    observed.scrape(&broker);
-    streams_member.leave(&cluster).await;
+    exercise_streams_group(&broker, &cluster, observed).await;
     exercise_transactions(&broker, &cluster, observed).await;
     leave_requests_pending(&broker, observed).await;
     broker.await_line(&["INFO", "compacted", "latest"]);
@@ -212,6 +210,17 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
         observed.scrape(&broker);
     }
     broker.stop();
+}
+
+/// Scrapes a streams group before and after its source topic exists. Its metrics disappear when the empty group expires.
+async fn exercise_streams_group(broker: &BrokerProcess, cluster: &Cluster, observed: &mut ObservedValues) {
+    let mut member = StreamsMember::new("one");
+    member.heartbeat(cluster).await;
+    observed.scrape(broker);
+    create_topic(cluster, "input", 1, &[]).await;
+    member.join_until_assigned(cluster).await;
+    observed.scrape(broker);
+    member.leave(cluster).await;
 }
 
 /// Triggers successful and failed produce and fetch requests.
