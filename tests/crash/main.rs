@@ -39,6 +39,8 @@ const CYCLES_PER_SEED: u64 = 12;
 /// Number of seeds that run concurrently. They mostly wait for the disk or for the kill.
 const PARALLEL_SEEDS: usize = 8;
 const FIRST_SEED: u64 = 1;
+/// How many times the number of seeds may run to reach the required coverage.
+const ROUNDS_MAX: u64 = 5;
 
 #[test]
 fn repeated_kills_lose_no_acknowledged_data() {
@@ -47,14 +49,24 @@ fn repeated_kills_lose_no_acknowledged_data() {
     let (seed_count, seed) = (cycles.div_ceil(CYCLES_PER_SEED), seed.unwrap_or(FIRST_SEED));
     let (started, done) = (Instant::now(), AtomicU64::new(0));
     let total = Mutex::new(RunStats::default());
-    run_seeds_in_parallel(PARALLEL_SEEDS, seed..seed + seed_count, run, |stats| {
-        total.lock().unwrap().add(&stats);
-        let done = done.fetch_add(CYCLES_PER_SEED, Ordering::Relaxed) + CYCLES_PER_SEED;
-        eprintln!("{done} of {} kills after {:.0?}", seed_count * CYCLES_PER_SEED, started.elapsed());
+    let is_covered = run_until_covered(seed..seed + seed_count, |seeds| {
+        run_seeds_in_parallel(PARALLEL_SEEDS, seeds, run, |stats| {
+            total.lock().unwrap().add(&stats);
+            let done = done.fetch_add(CYCLES_PER_SEED, Ordering::Relaxed) + CYCLES_PER_SEED;
+            eprintln!("{done} of {} kills after {:.0?}", seed_count * CYCLES_PER_SEED, started.elapsed());
+        });
+        total.lock().unwrap().has_sufficient_coverage(seed_count)
     });
     let total = total.into_inner().unwrap();
     eprintln!("{total:?}");
-    total.assert_sufficient_coverage(seed_count);
+    assert!(is_covered, "low coverage: {total:?}");
+}
+
+/// Runs `seeds`, and then as many of the following ones again, until `run_seeds` reports that the clients have done enough
+/// in total. On a slow disk, they get less done between kills.
+fn run_until_covered(seeds: Range<u64>, run_seeds: impl Fn(Range<u64>) -> bool) -> bool {
+    let count = seeds.end - seeds.start;
+    (0..ROUNDS_MAX).any(|round| run_seeds(seeds.start + round * count..seeds.end + round * count))
 }
 
 /// Runs `run_seed` for each seed on `threads` threads and passes each result to `on_result`.

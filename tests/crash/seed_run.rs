@@ -55,12 +55,12 @@ impl RunStats {
         self.compactions += other.compactions;
     }
 
-    /// Asserts that the runs did enough work to be meaningful. The counts are summed over all seeds, because on a busy
+    /// Whether the runs did enough work to be meaningful. The counts are summed over all seeds, because on a busy
     /// machine a single run may get little done between kills.
-    pub(crate) fn assert_sufficient_coverage(&self, seed_count: u64) {
+    pub(crate) fn has_sufficient_coverage(&self, seed_count: u64) -> bool {
         let enough =
             [self.commits, self.deletions, self.changes, self.compactions].iter().all(|count| *count >= seed_count);
-        assert!(enough && self.acknowledged > 50 * seed_count, "low coverage in {seed_count} seeds: {self:?}");
+        enough && self.acknowledged > 50 * seed_count
     }
 }
 

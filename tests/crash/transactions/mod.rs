@@ -24,7 +24,7 @@ use std::time::Instant;
 
 use test_support::seeds::env_number;
 
-use crate::{FIRST_SEED, run_seeds_in_parallel};
+use crate::{FIRST_SEED, run_seeds_in_parallel, run_until_covered};
 use stats::RunStats;
 
 /// Number of kills in the default run.
@@ -41,14 +41,17 @@ fn exactly_once_holds_when_killed_in_every_transaction_phase() {
     let (seed_count, seed) = (kills.div_ceil(KILLS_PER_SEED), seed.unwrap_or(FIRST_SEED));
     let started = Instant::now();
     let total = Mutex::new(RunStats::default());
-    run_seeds_in_parallel(PARALLEL_SEEDS, seed..seed + seed_count, run_seed, |stats| {
-        let mut total = total.lock().unwrap();
-        total.add(&stats);
-        eprintln!("{} of {} kills after {:.0?}", total.kills(), kills, started.elapsed());
+    let is_covered = run_until_covered(seed..seed + seed_count, |seeds| {
+        run_seeds_in_parallel(PARALLEL_SEEDS, seeds, run_seed, |stats| {
+            let mut total = total.lock().unwrap();
+            total.add(&stats);
+            eprintln!("{} of {} kills after {:.0?}", total.kills(), kills, started.elapsed());
+        });
+        total.lock().unwrap().has_sufficient_coverage(seed_count)
     });
     let total = total.into_inner().unwrap();
     eprintln!("{total:?}");
-    total.assert_sufficient_coverage(seed_count);
+    assert!(is_covered, "low coverage: {total:?}");
 }
 
 fn run_seed(seed: u64) -> RunStats {

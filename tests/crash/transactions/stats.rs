@@ -62,17 +62,13 @@ impl RunStats {
         self.copied += other.copied;
     }
 
-    /// Asserts that each kind of event occurred often enough for the run to be meaningful. With more than three seeds,
-    /// the broker must also have been killed in every transaction phase.
-    pub(crate) fn assert_sufficient_coverage(&self, seed_count: u64) {
+    /// Whether each kind of event occurred often enough for the run to be meaningful. With more than three seeds, the
+    /// broker must also have been killed in every transaction phase.
+    pub(crate) fn has_sufficient_coverage(&self, seed_count: u64) -> bool {
         let each = [self.aborted, self.abandoned, self.transfers, self.copied, self.reads, self.probes];
-        assert!(
-            each.iter().all(|count| *count >= seed_count) && self.committed > 20 * seed_count,
-            "low coverage: {self:?}"
-        );
-        if seed_count > 3 {
-            let missed = PHASES.iter().find(|phase| self.kills[**phase as usize] == 0);
-            assert!(missed.is_none() && self.unknown > 0, "no kill in {missed:?}: {self:?}");
-        }
+        let has_all_kills = PHASES.iter().all(|phase| self.kills[*phase as usize] > 0) && self.unknown > 0;
+        each.iter().all(|count| *count >= seed_count)
+            && self.committed > 20 * seed_count
+            && (seed_count <= 3 || has_all_kills)
     }
 }
