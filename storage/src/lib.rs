@@ -16,6 +16,7 @@
 //! - `file_io.rs`: whole-file helpers.
 //! - `disk/`: the only interface to the file system.
 
+mod batch_scan;
 mod batch_validation;
 mod clock;
 mod config;
@@ -36,6 +37,7 @@ mod segment;
 pub mod spill;
 mod topic_partition;
 
+pub use batch_scan::{ScannedBatch, scan_batches};
 pub use batch_validation::AppendOrigin;
 pub use config::{LogConfig, SharedLimits};
 pub use disk::fail_stop::{LogDirState, OfflineReason};

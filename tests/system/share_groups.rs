@@ -1,6 +1,8 @@
 //! Share groups on one broker: delivery, durability, transactions, the command-line tools, the console and metrics.
 
 use std::fmt::Debug;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
 use client::{AcknowledgeType, Acks, AcquiredRecord, Cluster, OutgoingRecord, Producer, ShareConsumer};
@@ -10,8 +12,10 @@ use serde_json::{Value, json};
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::{get, send};
-use test_support::topics::{create_topic, now_ms, record};
+use test_support::topics::{create_topic, now_ms, record, record_of_size};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
+
+use crate::share_limits::{Member, acquired_count};
 
 const SETTINGS: &[&str] = &[
     "offsets.topic.num.partitions=2",
@@ -247,4 +251,48 @@ async fn deleting_offsets_reports_a_failed_group_lookup() {
     let response = send(&broker.http_address(), "DELETE", "/api/groups/workers/offsets?topic=other", "");
     assert!(response.body.contains("TOPIC_AUTHORIZATION_FAILED"), "{}", response.body);
     drop(consumer);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_corrupt_batch_is_neither_delivered_nor_skipped() {
+    const BATCH_BYTES: usize = 100_000;
+    let (mut broker, cluster) = start(1).await;
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    for _ in 0..6 {
+        producer.send("jobs", 0, &[record_of_size(BATCH_BYTES)]).await.unwrap();
+    }
+    // After a restart, the batches are sent from the file. The damage is in the one at offset 4.
+    assert!(broker.stop().success());
+    let broker = broker.restart();
+    let segment = File::options().write(true).open(broker.data_dir().join("jobs-0/00000000000000000000.log")).unwrap();
+    segment.write_all_at(b"damage", (BATCH_BYTES * 7 / 2) as u64).unwrap();
+
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    let (mut member, mut acquired) = (Member::new(&broker, &cluster, "jobs", "only").await, 0);
+    until_equal(ErrorCode::KAFKA_STORAGE_ERROR, async || {
+        let response = member.fetch(0, 100).await;
+        acquired += acquired_count(&response);
+        response.responses.first().map_or(ErrorCode::NONE, |topic| topic.partitions[0].error_code)
+    })
+    .await;
+    assert_eq!(acquired, 4);
+    assert_eq!(describe(&broker)["positions"][0]["lag"], 7);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_compaction_gap_larger_than_a_fetch_is_skipped() {
+    let (broker, cluster) = start_with(1, &["log.cleaner.backoff.ms=20"]).await;
+    let configs = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.bytes", "1048576")];
+    create_topic(&cluster, "latest", 1, &configs).await;
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    let keyed = |key: &'static str, bytes| OutgoingRecord { key: Some(key.into()), ..record_of_size(bytes) };
+    producer.send("latest", 0, &vec![keyed("replaced", 1); 5000]).await.unwrap();
+    for record in [keyed("replaced", 1), keyed("first segment", 600_000), keyed("second segment", 600_000)] {
+        producer.send("latest", 0, &[record]).await.unwrap();
+    }
+    broker.await_line(&[" compacted ", "latest-0"]);
+
+    run(&broker, "group reset workers --share --topic latest --to earliest").unwrap();
+    let mut consumer = ShareConsumer::join(&cluster, "workers", &["latest".to_owned()]).await.unwrap();
+    assert_eq!(deliveries(&take(&mut consumer, 2).await), [(5000, 1), (5001, 1)]);
 }

@@ -54,7 +54,7 @@ impl Member {
     }
 }
 
-fn acquired_count(response: &ShareFetchResponse) -> i64 {
+pub(crate) fn acquired_count(response: &ShareFetchResponse) -> i64 {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     partitions.flat_map(|data| &data.acquired_records).map(|range| range.last_offset - range.first_offset + 1).sum()
 }

@@ -39,6 +39,7 @@ mod tests;
 mod total_retention;
 mod traffic;
 mod transactions;
+mod verified_read;
 mod waiters;
 
 use std::fmt;
@@ -74,6 +75,7 @@ pub(crate) use scrubber::{SCRUB_STATS, run_scrubber};
 pub(crate) use total_retention::TotalRetention;
 pub(crate) use traffic::{ALL_TRAFFIC, TRAFFIC_METRIC_COUNT, Traffic, TrafficMetric};
 pub(crate) use transactions::{append_markers, begin_verifications};
+pub(crate) use verified_read::VerifiedRead;
 pub(crate) use waiters::{DurabilityResult, DurabilityWaiters, FetchWaiter, FetchWaiters};
 
 use change_feed::ChangeFeeds;

@@ -298,42 +298,6 @@ impl Partition {
         read.map(|read| read.records)
     }
 
-    /// Reads committed batches from `offset`, at most `max_bytes` but at least one batch. Unlike a fetch, this never uses
-    /// zero-copy ranges, so the caller may parse the batches.
-    ///
-    /// # Errors
-    /// The error code for a consumer.
-    pub(crate) async fn read_batches(
-        self: &Arc<Self>,
-        offset: i64,
-        max_bytes: usize,
-        read_committed: bool,
-    ) -> Result<LogSlice, ErrorCode> {
-        let partition = Arc::clone(self);
-        let read = move || {
-            let high_watermark = partition.high_watermark();
-            let read = partition.read_log(|log| {
-                let upper_bound = if read_committed { log.last_stable_offset(high_watermark) } else { high_watermark };
-                let read = || log.read(offset, max_bytes, upper_bound, true);
-                if read_committed { log.read_committed(offset, upper_bound, read) } else { Ok((read()?, Vec::new())) }
-            });
-            let (read, aborted) = read.map_err(|error| partition.on_read_error(offset, &error))?;
-            let readable_bytes =
-                if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
-            Ok(LogSlice {
-                records: read.records,
-                held_bytes: read.held_bytes,
-                readable_bytes,
-                aborted,
-                ..LogSlice::UNKNOWN
-            })
-        };
-        if !read_committed && self.log().is_in_memory(offset) {
-            return read();
-        }
-        tokio::task::spawn_blocking(read).await.unwrap_or(Err(ErrorCode::KAFKA_STORAGE_ERROR))
-    }
-
     /// Implements ListOffsets v0, for consumers before Kafka 0.10.1. Returns up to `max_count` base offsets of segments
     /// last modified at or before `timestamp`, newest first. A `timestamp` of −1 asks for the high watermark, and −2
     /// for the log start offset.

@@ -6,20 +6,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
-use protocol::records::{Batch, batches};
+use protocol::records::Batch;
 use protocol::wire::Records;
 use state::share::{AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, LogBatch};
-use storage::AbortedTransaction;
+use storage::{AbortedTransaction, ScannedBatch};
 
 use super::leader::ShareLeader;
 use super::session::ShareSession;
 use crate::config::ShareGroupSettings;
 use crate::memory::Memory;
 use crate::mutex::lock;
-use crate::partition::{LogSlice, PartitionRead, TrafficMetric, charge_until_sent};
+use crate::partition::{LogSlice, PartitionRead, TrafficMetric, VerifiedRead, charge_until_sent};
 
 /// The bounds on the size of one read. A member usually wants far fewer bytes than its request allows.
 const READ_BYTES: Range<usize> = 16 << 10..4 << 20;
+/// A read covers at least this many available offsets, because transaction markers and aborted records are among them.
+const READ_RECORDS_MIN: i64 = 100;
 /// Records that hold at most this many bytes are not counted against any memory budget.
 const UNCHARGED_BYTES: usize = 8 * 1024;
 
@@ -47,19 +49,13 @@ impl DeliveredRecords {
     }
 }
 
-/// Where a batch is in the chunks of a read.
-struct BatchPosition {
-    offsets: Range<i64>,
-    chunk: usize,
-    bytes: Range<usize>,
-}
-
 impl ShareLeader {
     /// Estimates how many bytes a member could acquire now, up to `limit_bytes`.
     pub(crate) async fn readable_bytes(&self, settings: &ShareGroupSettings, limit_bytes: usize) -> usize {
         let Some(offset) = self.read_offset(settings) else { return 0 };
+        let (max_bytes, read_committed) = (limit_bytes.min(READ_BYTES.end), settings.is_read_committed);
         let read =
-            self.partition.read_batches(offset, limit_bytes.min(READ_BYTES.end), settings.is_read_committed).await;
+            self.partition.read_batches(VerifiedRead { offsets: offset..i64::MAX, max_bytes, read_committed }).await;
         // After an error or a very large read, let the fetch proceed.
         read.map_or(limit_bytes, |slice| {
             if slice.readable_bytes >= READ_BYTES.end { limit_bytes } else { slice.readable_bytes }
@@ -80,15 +76,11 @@ impl ShareLeader {
         }
         let _turn = self.read_turn.lock().await;
         let Some(offset) = self.read_offset(request.settings) else { return Ok(DeliveredRecords::default()) };
-        let wanted_records =
-            usize::try_from(request.max_records.min(request.settings.limits.window_records)).unwrap_or(0);
-        let wanted_bytes = lock(&self.state).record_bytes.saturating_mul(wanted_records + wanted_records / 4);
-        let max_bytes = wanted_bytes.clamp(READ_BYTES.start, READ_BYTES.end).min(request.max_bytes);
-        let slice = match self.partition.read_batches(offset, max_bytes, request.settings.is_read_committed).await {
-            Err(ErrorCode::OFFSET_OUT_OF_RANGE) if offset < self.partition.log_start_offset() => LogSlice::default(),
+        let (slice, batches) = match self.read(self.plan_read(&request, offset)).await {
+            Err(ErrorCode::OFFSET_OUT_OF_RANGE) if offset < self.partition.log_start_offset() => Default::default(),
             read => read?,
         };
-        let (acquired, positions) = self.acquire(&request, offset, &slice);
+        let acquired = self.acquire(&request, offset, &batches, &slice.aborted);
         if acquired.is_empty() {
             // The read may have only skipped offsets, for example those of an aborted transaction.
             if self.read_offset(request.settings).is_some_and(|next| next > offset) {
@@ -96,7 +88,7 @@ impl ShareLeader {
             }
             return Ok(DeliveredRecords::default());
         }
-        let (chunks, record_bytes) = acquired_batches(slice.records.chunks(), &positions, &acquired);
+        let (chunks, record_bytes) = acquired_batches(slice.records.chunks(), &batches, &acquired);
         lock(&self.state).record_bytes = record_bytes;
         let Some(records) = self.charge(chunks, slice.held_bytes, memory) else {
             let release =
@@ -108,6 +100,28 @@ impl ShareLeader {
         };
         self.partition.traffic().count(TrafficMetric::BytesOut, records.len() as u64);
         Ok(DeliveredRecords { records, acquired })
+    }
+
+    async fn read(&self, planned: VerifiedRead) -> Result<(LogSlice, Vec<ScannedBatch>), ErrorCode> {
+        let (slice, batches) = self.partition.read_to_send(planned.clone()).await?;
+        if !batches.is_empty() {
+            return Ok((slice, batches));
+        }
+        // Compaction has removed all the planned offsets, so look for the next batch after them.
+        self.partition.read_to_send(VerifiedRead { offsets: planned.offsets.start..i64::MAX, ..planned }).await
+    }
+
+    /// Limits a read to about what the member can acquire, because every byte that is read is also verified.
+    fn plan_read(&self, request: &DeliveryRequest<'_>, offset: i64) -> VerifiedRead {
+        let state = lock(&self.state);
+        let records = request.max_records.min(request.settings.limits.window_records);
+        let end_offset = state.machine.as_ref().map(|machine| machine.read_end(records.max(READ_RECORDS_MIN)));
+        let wanted_bytes = state.record_bytes.saturating_mul(usize::try_from(records + records / 4).unwrap_or(0));
+        VerifiedRead {
+            offsets: offset..end_offset.unwrap_or(offset).max(offset + 1),
+            max_bytes: wanted_bytes.clamp(READ_BYTES.start, READ_BYTES.end).min(request.max_bytes),
+            read_committed: request.settings.is_read_committed,
+        }
     }
 
     /// The offset of the first available record, if the log has committed records there.
@@ -129,28 +143,18 @@ impl ShareLeader {
         next_offset.flatten().filter(|offset| *offset < end_offset)
     }
 
-    /// Acquires records from `slice`. Also returns the positions of the batches that were considered.
+    /// Acquires records from consecutive batches that were read at `offset`.
     fn acquire(
         &self,
         request: &DeliveryRequest<'_>,
         offset: i64,
-        slice: &LogSlice,
-    ) -> (Vec<AcquiredRange>, Vec<BatchPosition>) {
-        let (mut positions, mut aborts) = (Vec::new(), AbortFilter::new(&slice.aborted));
-        let chunks = slice.records.chunks().iter().enumerate();
-        let parsed = chunks.flat_map(|(chunk, bytes)| {
-            batches(bytes).scan(0, move |end, batch| {
-                let start = *end;
-                *end += batch.as_ref().map_or(0, Batch::size_bytes);
-                Some(batch.map(|batch| (batch, chunk, start..*end)))
-            })
-        });
-        // Stop at a malformed batch. Skipping it would look like a gap, whose records are archived.
-        let log_batches = parsed.map_while(Result::ok).map(|(batch, chunk, bytes)| {
-            let offsets = batch.base_offset()..batch.next_offset();
-            positions.push(BatchPosition { offsets: offsets.clone(), chunk, bytes });
-            let is_aborted = aborts.is_aborted(&batch);
-            LogBatch { offsets, is_deliverable: !is_aborted && !batch.is_control() && batch.record_count() > 0 }
+        batches: &[ScannedBatch],
+        aborted: &[AbortedTransaction],
+    ) -> Vec<AcquiredRange> {
+        let mut aborts = AbortFilter::new(aborted);
+        let log_batches = batches.iter().map(ScannedBatch::header).map(|batch| LogBatch {
+            offsets: batch.base_offset()..batch.next_offset(),
+            is_deliverable: !aborts.is_aborted(&batch) && !batch.is_control() && batch.record_count() > 0,
         });
         let DeliveryRequest { session, max_records, is_record_limit, range_records, .. } = *request;
         let request = AcquireRequest { member_id: session.member_id(), max_records, is_record_limit, range_records };
@@ -159,7 +163,7 @@ impl ShareLeader {
             let is_open = !session.is_closed();
             is_open.then(|| machine.acquire(self.clock.monotonic_ms(), &request, offset, log_batches))
         });
-        (acquired.flatten().unwrap_or_default(), positions)
+        acquired.flatten().unwrap_or_default()
     }
 
     /// Charges the records to a memory budget until they are sent. `None` if they fit neither in memory nor on disk.
@@ -176,9 +180,10 @@ impl ShareLeader {
 }
 
 /// Returns the batches that contain acquired records, and their average record size.
-fn acquired_batches(chunks: &[Bytes], positions: &[BatchPosition], acquired: &[AcquiredRange]) -> (Vec<Bytes>, usize) {
+fn acquired_batches(chunks: &[Bytes], batches: &[ScannedBatch], acquired: &[AcquiredRange]) -> (Vec<Bytes>, usize) {
     let (mut runs, mut records) = (Vec::<(usize, Range<usize>)>::new(), 0);
-    for BatchPosition { offsets, chunk, bytes } in positions {
+    for batch @ ScannedBatch { chunk, bytes, .. } in batches {
+        let offsets = batch.header().base_offset()..batch.header().next_offset();
         let next_range = acquired.get(acquired.partition_point(|range| range.offsets.end <= offsets.start));
         if next_range.is_none_or(|range| range.offsets.start >= offsets.end) {
             continue;

@@ -38,5 +38,8 @@ pub type Walked = WalkSummary;
 /// The size of a batch header.
 pub const HEADER_LEN: usize = 61;
 
+/// The position in a batch from which its CRC covers it.
+pub const CRC_START: usize = batch::ATTRIBUTES;
+
 /// The bytes that a batch's length field does not count: the base offset and the length field itself.
 pub const LOG_OVERHEAD: usize = 12;

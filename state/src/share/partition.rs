@@ -145,6 +145,20 @@ impl SharePartition {
         window.find(|(_, delivery)| delivery.status == Status::Available).map(|(offsets, _)| offsets.start)
     }
 
+    /// The offset up to which the log must be read to find `records` available records, if it has no gaps.
+    pub fn read_end(&self, records: i64) -> i64 {
+        let mut missing = records;
+        for (offsets, delivery) in self.ranges.within(self.ranges.start_offset()..i64::MAX) {
+            if delivery.status == Status::Available {
+                if offsets.end - offsets.start >= missing {
+                    return offsets.start + missing;
+                }
+                missing -= offsets.end - offsets.start;
+            }
+        }
+        i64::MAX
+    }
+
     /// The time at which the first lock expires.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.locks().map(|(_, deadline_ms)| deadline_ms).min()

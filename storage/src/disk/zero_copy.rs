@@ -185,7 +185,7 @@ impl SendMapping {
     }
 }
 
-fn read_nowait(file: &File, buffer: &mut [u8], position: u64) -> io::Result<()> {
+pub(crate) fn read_nowait(file: &File, buffer: &mut [u8], position: u64) -> io::Result<()> {
     let length = buffer.len();
     match preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT)? {
         read if read == length => Ok(()),

@@ -13,6 +13,7 @@ use super::problem::Problem;
 use crate::clock::wall_ms;
 use crate::config::DeadLetterQueue;
 use crate::memory::{Memory, blocking};
+use crate::partition::VerifiedRead;
 
 /// The size of one read of the originals, and the size beyond which a batch gets no further records.
 const TARGET_BYTES: usize = 512 << 10;
@@ -73,7 +74,8 @@ pub(super) async fn build(
 /// that is not among them.
 async fn read_originals(leader: &ShareLeader, offset: i64) -> Result<(Vec<Bytes>, i64), Problem> {
     let (partition, high_watermark) = (&leader.partition, leader.partition.high_watermark());
-    match partition.read_batches(offset, TARGET_BYTES, false).await {
+    let request = VerifiedRead { offsets: offset..i64::MAX, max_bytes: TARGET_BYTES, read_committed: false };
+    match partition.read_batches(request).await {
         Ok(slice) if slice.records.is_empty() => Ok((Vec::new(), high_watermark)),
         Ok(slice) => Ok((slice.records.chunks().to_vec(), offset)),
         Err(ErrorCode::OFFSET_OUT_OF_RANGE) => Ok((Vec::new(), partition.log_start_offset())),
