@@ -2,8 +2,6 @@
 
 use crate::known_differences::{ALL_VERSIONS, KnownDifference};
 
-const EMPTY_GROUP_EPOCH: &str = "Kafka 4.4 advances the assignment epoch when the last member leaves";
-
 pub(crate) const CONSUMERS: &[KnownDifference] = &[
     KnownDifference {
         scenario: "consumers: ",
@@ -76,59 +74,5 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         kafka: "consumed",
         ottla: "",
         reason: "on a downgrade to the classic protocol, Ottla stores the current assignment, not the target",
-    },
-    KnownDifference {
-        scenario: "consumers: single member: left:",
-        api: "ConsumerGroupDescribe",
-        versions: ALL_VERSIONS,
-        path: "assignment_epoch",
-        kafka: "",
-        ottla: "",
-        reason: EMPTY_GROUP_EPOCH,
-    },
-    KnownDifference {
-        scenario: "consumers: static: gone:",
-        api: "ConsumerGroupDescribe",
-        versions: ALL_VERSIONS,
-        path: "assignment_epoch",
-        kafka: "",
-        ottla: "",
-        reason: EMPTY_GROUP_EPOCH,
-    },
-    KnownDifference {
-        scenario: "consumers: static and dynamic: gone:",
-        api: "ConsumerGroupDescribe",
-        versions: ALL_VERSIONS,
-        path: "assignment_epoch",
-        kafka: "",
-        ottla: "",
-        reason: EMPTY_GROUP_EPOCH,
-    },
-    KnownDifference {
-        scenario: "consumers: mixed: removed:",
-        api: "ConsumerGroupDescribe",
-        versions: ALL_VERSIONS,
-        path: "assignment_epoch",
-        kafka: "",
-        ottla: "",
-        reason: EMPTY_GROUP_EPOCH,
-    },
-    KnownDifference {
-        scenario: "consumers: emptied:",
-        api: "ConsumerGroupDescribe",
-        versions: ALL_VERSIONS,
-        path: "assignment_epoch",
-        kafka: "",
-        ottla: "",
-        reason: EMPTY_GROUP_EPOCH,
-    },
-    KnownDifference {
-        scenario: "consumers: assignors: ",
-        api: "",
-        versions: ALL_VERSIONS,
-        path: "_epoch",
-        kafka: "",
-        ottla: "",
-        reason: "Kafka 4.4 bumps the group epoch when only the preferred assignor changes",
     },
 ];

@@ -45,7 +45,7 @@ pub enum RebalanceReason {
     RebalanceTimeout,
     /// A member changed its subscription.
     SubscriptionChanged,
-    /// A streams group member changed its process, rack, tags or topology epoch.
+    /// A member changed the group's assignor, or a streams group member its process, rack, tags or topology epoch.
     MemberChanged,
     /// A setting of a streams group's assignor changed.
     SettingsChanged,

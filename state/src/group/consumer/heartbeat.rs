@@ -107,7 +107,9 @@ impl ConsumerGroup {
             target: &existing.target,
             replaced: existing.replaces.as_deref(),
         };
-        let mut step = self.plan_epoch_bump(&membership, input, subscription_changed, ctx)?;
+        let assignor_changed = metadata.server_assignor != existing.metadata.server_assignor
+            && membership.changes_assignor(ctx.config.default_assignor());
+        let mut step = self.plan_epoch_bump(&membership, input, subscription_changed || assignor_changed, ctx)?;
         if existing.is_new || existing.replaces.is_some() || *metadata != existing.metadata {
             let member_id = existing.member_id.to_string();
             step.records.push(ConsumerRecord::Member { member_id, value: Some(metadata.clone()) });
@@ -145,6 +147,7 @@ impl ConsumerGroup {
             let reason = match (existing.is_new, subscription_changed) {
                 (true, _) => RebalanceReason::MemberJoined,
                 (false, true) => RebalanceReason::SubscriptionChanged,
+                (false, false) if assignor_changed => RebalanceReason::MemberChanged,
                 (false, false) => RebalanceReason::TopicsChanged,
             };
             let members = self.members.len() + usize::from(existing.is_new);
@@ -242,17 +245,17 @@ impl ConsumerGroup {
         }
     }
 
-    /// Bumps the group epoch if the subscriptions or the subscribed topics have changed.
+    /// Bumps the group epoch if the member's request or a change of the subscribed topics calls for a new assignment.
     fn plan_epoch_bump(
         &self,
         membership: &MembershipView<'_>,
         input: &StepInput<'_>,
-        subscription_changed: bool,
+        is_requested: bool,
         ctx: &mut CallContext<'_>,
     ) -> Result<PendingStep, ApiError> {
         let topics = input.topics;
         let mut step = PendingStep { records: Vec::new(), patterns: None, epoch: self.epoch };
-        if self.epoch > 0 && !subscription_changed && self.checked_topics.as_ref() == Some(topics) {
+        if self.epoch > 0 && !is_requested && self.checked_topics.as_ref() == Some(topics) {
             return Ok(step);
         }
         let mut patterns = membership.resolve_patterns(topics, input.compile, ctx.now.wall_ms)?;
@@ -271,7 +274,7 @@ impl ConsumerGroup {
             pattern_records.push(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None });
         }
         let metadata_hash = membership.metadata_hash(topics, &patterns);
-        if self.epoch == 0 || subscription_changed || matches_changed || metadata_hash != self.metadata_hash {
+        if self.epoch == 0 || is_requested || matches_changed || metadata_hash != self.metadata_hash {
             step.epoch = self.epoch.max(EPOCH_BEFORE_FIRST).saturating_add(1);
             let epoch = ConsumerGroupEpoch { epoch: step.epoch, metadata_hash };
             step.records.push(ConsumerRecord::Epoch(Some(epoch)));

@@ -125,6 +125,10 @@ impl ConsumerGroup {
         for pattern in self.patterns.keys().filter(|pattern| !is_pattern_in_use(pattern)) {
             ctx.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
         }
+        if members == 0 {
+            // No heartbeat will compute the empty group's assignment.
+            ctx.log(self.record(ConsumerRecord::TargetEpoch(Some((epoch.epoch, 0)))));
+        }
         None
     }
 

@@ -75,6 +75,12 @@ impl<'a> MembershipView<'a> {
         topics.hash(&by_name.chain(by_pattern).collect())
     }
 
+    /// Whether the request makes the group use another assignor.
+    pub(super) fn changes_assignor(&self, default: Assignor) -> bool {
+        let preferred = most_preferred_assignor(self.iter().map(|(_, metadata, _)| metadata));
+        preferred.unwrap_or(default) != self.group.preferred_assignor().unwrap_or(default)
+    }
+
     /// Computes every member's target assignment, in member ID order.
     pub(super) fn assign(
         &self,

@@ -331,7 +331,9 @@ fn remove_members(
     let epoch = group.next_epoch(group.metadata_hash);
     let members = group.members.len().saturating_sub(member_ids.len());
     ctx.report_rebalance(group_id, RebalanceStage::ShareEpochBumped(reason), epoch.epoch, members);
-    log(group_id, [ShareRecord::Epoch(Some(epoch))], ctx);
+    // No heartbeat will compute an empty group's assignment.
+    let assigned = (members == 0).then_some(ShareRecord::TargetEpoch(Some((epoch.epoch, 0))));
+    log(group_id, [ShareRecord::Epoch(Some(epoch))].into_iter().chain(assigned), ctx);
 }
 
 /// The record that adds the named topics to those of the group, if it lacks any of their partitions.
