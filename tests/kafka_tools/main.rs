@@ -295,6 +295,15 @@ fn perf_tools_report_their_results() {
     let ends = run("kafka-get-offsets", "@ --topic in-transactions");
     let end: u64 = ends.lines().map(|line| line.rsplit(':').next().unwrap().parse::<u64>().unwrap()).sum();
     assert!((1002..=1100).contains(&end), "records, and a marker for each transaction: {ends}");
+    let keyed = "@ --topic keyed --num-records 6 --payload-monotonic --throughput -1 --record-key-range 4";
+    run("kafka-producer-perf-test", &format!("{keyed} --key-distribution range"));
+    for seed in [7, 7, 8] {
+        run("kafka-producer-perf-test", &format!("{keyed} --key-distribution random --random-seed {seed}"));
+    }
+    let read =
+        run("kafka-console-consumer", "@ --topic keyed --from-beginning --max-messages 24 --property print.key=true");
+    let keys: String = read.lines().map(|line| &line[..1]).collect();
+    assert!(keys.starts_with("012301") && keys[6..12] == keys[12..18] && keys[12..18] != keys[18..], "{keys}");
     let stdout = run("kafka-consumer-perf-test", "@ --topic p --messages 5000");
     let lines: Vec<Vec<&str>> = stdout.lines().map(|line| line.split(", ").collect()).collect();
     assert_eq!((lines.len(), lines[0][0], lines[0].len(), lines[1].len()), (2, "start.time", 10, 10), "{stdout}");

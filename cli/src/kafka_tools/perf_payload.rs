@@ -1,4 +1,6 @@
-//! Payloads for `kafka-producer-perf-test`: random letters, increasing integers, or values from a file.
+//! The keys and values of `kafka-producer-perf-test`. Values are random letters, increasing integers, or from a file.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
 
@@ -75,12 +77,12 @@ impl Payload {
     }
 
     /// Returns the value of the record with this sequence number.
-    pub(super) fn value(&self, number: u64) -> Bytes {
+    pub(super) fn value(&self, number: u64, seed: u64) -> Bytes {
         match self {
-            Payload::Random(length) => letters(number, *length),
+            Payload::Random(length) => letters(hash(number, seed), *length),
             Payload::Monotonic => number.to_string().into(),
             Payload::File(values) => {
-                let index = hash(number) % values.len().max(1) as u64;
+                let index = hash(number, seed) % values.len().max(1) as u64;
                 values.get(index as usize).cloned().unwrap_or_default()
             }
         }
@@ -92,6 +94,45 @@ impl Payload {
             Payload::Random(length) => *length,
             Payload::Monotonic => 8,
             Payload::File(values) => values.iter().map(Bytes::len).max().unwrap_or(0),
+        }
+    }
+}
+
+/// The source of record keys, which are decimal numbers below a limit.
+pub(super) enum Keys {
+    None,
+    InTurn(u64),
+    Random(u64),
+}
+
+impl Keys {
+    /// Selects the source from the options.
+    ///
+    /// # Errors
+    /// Fails unless a distribution and a positive range are both given or both absent.
+    pub(super) fn new(parsed: &ParsedArgs) -> Result<Keys, Failure> {
+        match (parsed.value("key-distribution")?.unwrap_or("none"), parsed.number::<i32>("record-key-range")?) {
+            (_, Some(..=0)) => Err(usage("--record-key-range should be greater than zero.")),
+            ("none", None) => Ok(Keys::None),
+            ("range", Some(keys)) => Ok(Keys::InTurn(keys.unsigned_abs().into())),
+            ("random", Some(keys)) => Ok(Keys::Random(keys.unsigned_abs().into())),
+            ("none", _) => {
+                Err(usage("--key-distribution must be 'range' or 'random' when --record-key-range is specified."))
+            }
+            ("range" | "random", _) => {
+                Err(usage("--record-key-range is required when --key-distribution is 'range' or 'random'."))
+            }
+            (other, _) => Err(usage(&format!("--key-distribution must be none, range or random, not '{other}'"))),
+        }
+    }
+
+    /// Returns the key of the record with this sequence number.
+    pub(super) fn key(&self, number: u64, seed: u64) -> Option<Bytes> {
+        match self {
+            Keys::None => None,
+            Keys::InTurn(keys) => Some((number % keys).to_string().into()),
+            // Invert the seed, so that the key does not determine which value is chosen from a file.
+            Keys::Random(keys) => Some((hash(number, !seed) % keys).to_string().into()),
         }
     }
 }
@@ -121,8 +162,9 @@ pub(super) fn print_warmup_notice(records: u64) -> Outcome {
     }
 }
 
-fn hash(seed: u64) -> u64 {
-    seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 17
+/// A pseudo-random number for each record, which is the same in every run with the same seed.
+fn hash(number: u64, seed: u64) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((number, seed))
 }
 
 /// Generates pseudo-random capital letters, as Kafka's tool does. Each seed gives a different sequence.
@@ -147,7 +189,7 @@ mod tests {
         let (one, other) = (letters(1, 100), letters(2, 100));
         assert!(one.iter().all(u8::is_ascii_uppercase) && one.len() == 100 && one != other);
         let values = Payload::File(vec!["a".into(), "b".into(), "c".into()]);
-        let found: std::collections::BTreeSet<Bytes> = (0..100).map(|number| values.value(number)).collect();
+        let found: std::collections::BTreeSet<Bytes> = (0..100).map(|number| values.value(number, 0)).collect();
         assert_eq!(found.len(), 3);
     }
 }

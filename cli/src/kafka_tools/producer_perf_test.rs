@@ -1,14 +1,15 @@
 //! `kafka-producer-perf-test`: measures producer throughput and latency.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::OutgoingRecord;
+use client::{OutgoingRecord, partition_for_key};
 use tokio::time::{Instant, sleep_until};
 
 use super::connect_with;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::perf_latency::LatencyHistogram;
-use super::perf_payload::{Payload, print_warmup_notice, warmup};
+use super::perf_payload::{Keys, Payload, print_warmup_notice, warmup};
 use super::perf_producer::PerfProducer;
 use crate::clock::now_ms;
 use crate::error::{Failure, Outcome};
@@ -22,6 +23,9 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("payload-file", "file", "File of payloads, from which each record's value is chosen at random"),
     value("payload-delimiter", "text", "Delimiter between the payloads in the file (default: newline)"),
     switch("payload-monotonic", "Use increasing integers as payloads instead of random bytes"),
+    value("key-distribution", "none|range|random", "Send no keys (default), or keys in turn or at random"),
+    value("record-key-range", "n", "Number of distinct keys; required with a key distribution"),
+    value("random-seed", "n", "Seed for random keys and payloads (default: 0)"),
     value("throughput", "n", "Maximum records per second; -1 for unlimited"),
     value("bootstrap-server", "host:port", "Brokers to connect to"),
     value("command-property", "key=value", "A producer property").with_aliases(&["producer-props"]).several(),
@@ -43,6 +47,8 @@ const DELAY_SECONDS_MAX: f64 = 31_536_000.0;
 struct Workload {
     records: u64,
     payload: Payload,
+    keys: Keys,
+    seed: u64,
     /// The number of initial records to exclude from the steady state.
     warmup: u64,
     /// Records per second; `None` for unlimited.
@@ -65,7 +71,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let mut writer = PerfProducer::new(&cluster, parsed, &mut settings).await?;
     let batch_bytes = batch_bytes(&mut settings)?;
     settings.warn_unused("kafka-producer-perf-test");
-    let topic = cluster.topic_or_create(topic_name).await?;
+    let partitions = cluster.topic_or_create(topic_name).await?.partition_count().max(1);
     let per_batch = (batch_bytes / workload.payload.typical_bytes().max(1)).clamp(1, 10_000) as u64;
     print_warmup_notice(workload.warmup)?;
     let mut report = Report::new(&workload);
@@ -77,18 +83,19 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         if let Some(throughput) = workload.throughput {
             sleep_until(due_time(report.started, written as f64 / throughput)).await;
         }
-        let records = records(&workload, written, count);
-        let sent_at = Instant::now();
-        writer.send(topic_name, partition, &records).await?;
+        let batches = batches(&workload, written..written + count, partition, partitions);
         written += count;
-        partition = (partition + 1) % topic.partition_count().max(1);
-        let bytes = records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len() as u64)).sum();
-        report.add(AckedBatch {
-            records: count,
-            bytes,
-            latency: sent_at.elapsed(),
-            is_steady: written > workload.warmup,
-        })?;
+        partition = (partition + 1) % partitions;
+        for (partition, records) in batches {
+            let sent_at = Instant::now();
+            writer.send(topic_name, partition, &records).await?;
+            report.add(AckedBatch {
+                records: records.len() as u64,
+                bytes: records.iter().filter_map(|record| record.value.as_ref()).map(|value| value.len() as u64).sum(),
+                latency: sent_at.elapsed(),
+                is_steady: written > workload.warmup,
+            })?;
+        }
     }
     writer.finish().await?;
     report.print_summary()
@@ -117,19 +124,29 @@ fn parse_workload(parsed: &ParsedArgs) -> Result<Workload, Failure> {
     Ok(Workload {
         records,
         payload: Payload::new(parsed)?,
+        keys: Keys::new(parsed)?,
+        seed: parsed.number::<i64>("random-seed")?.unwrap_or(0).cast_unsigned(),
         warmup: warmup(parsed, records)?,
         throughput: (throughput > 0.0).then_some(throughput),
         interval,
     })
 }
 
-fn records(workload: &Workload, first: u64, count: u64) -> Vec<OutgoingRecord> {
-    let timestamp_ms = now_ms();
-    let record = |number: u64| {
-        let value = Some(workload.payload.value(number));
-        OutgoingRecord { value, timestamp_ms, ..OutgoingRecord::default() }
-    };
-    (first..first + count).map(record).collect()
+/// Groups the records with these sequence numbers by partition. Those without a key go to `next_partition`.
+fn batches(
+    workload: &Workload,
+    numbers: std::ops::Range<u64>,
+    next_partition: i32,
+    partitions: i32,
+) -> BTreeMap<i32, Vec<OutgoingRecord>> {
+    let (timestamp_ms, mut batches) = (now_ms(), BTreeMap::<i32, Vec<OutgoingRecord>>::new());
+    for number in numbers {
+        let (key, value) = (workload.keys.key(number, workload.seed), workload.payload.value(number, workload.seed));
+        let partition = key.as_ref().map_or(next_partition, |key| partition_for_key(key, partitions));
+        let record = OutgoingRecord { key, value: Some(value), timestamp_ms, ..OutgoingRecord::default() };
+        batches.entry(partition).or_default().push(record);
+    }
+    batches
 }
 
 /// An acknowledged batch.
