@@ -68,4 +68,13 @@ fn topic_schema_validation_rejects_unregistered_ids() {
     assert!(!known.contains("schema"), "{known}");
     let offsets = run_tool(&broker, &["kafka-get-offsets", "--topic", "orders"]);
     assert!(offsets.contains("orders:0:1"), "{offsets}");
+
+    run_tool(&broker, &["kafka-topics", "--create", "--topic", "returns", "--config", config]);
+    assert!(produce(&broker, "returns", "\0\0\0\0\u{1}\u{2}a\n").contains("is not registered for returns"));
+    let association = r#"{"resourceName": "returns", "resourceNamespace": "prod", "resourceId": "1",
+        "associations": [{"associationType": "value", "subject": "orders-value"}]}"#;
+    assert_eq!(send(&broker.registry_address(), "POST", "/associations", association).status, 200);
+    let associated = produce(&broker, "returns", "\0\0\0\0\u{1}\u{2}a\n");
+    assert!(!associated.contains("schema"), "{associated}");
+    assert!(produce(&broker, "returns", "\0\0\0\0\u{2}\u{2}a\n").contains("is not registered for returns"));
 }

@@ -427,13 +427,13 @@ impl SchemaRegistry {
         ))
     }
 
-    /// Whether the schema is registered under `subject` in the local state, which may lag behind the leader.
-    async fn is_registered(&self, subject: &str, id: SchemaId) -> bool {
+    /// Whether the schema is registered for the topic's keys or values in the local state, which may lag behind the leader.
+    async fn is_registered(&self, topic_name: &str, part: &str, id: SchemaId) -> bool {
         let image = self.cluster.image();
         let Some(topic) = image.topic(SCHEMAS_TOPIC) else { return false };
         let Some(partition) = self.cluster.partitions().get_open(topic.id, 0) else { return false };
         let loaded = self.loaded(topic, Some(&partition));
-        loaded.catch_up(&partition).await.is_ok() && loaded.registry().is_registered(subject, id)
+        loaded.catch_up(&partition).await.is_ok() && loaded.registry().is_registered_for_topic(topic_name, part, id)
     }
 
     /// Returns the current schemas, or `None` if this broker has no readable replica of `_schemas`.

@@ -57,7 +57,7 @@ impl SchemaRegistry {
         };
         let references = extracted.unwrap_or_else(|| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)))?;
         let mut subjects: HashMap<SchemaId, Vec<String>> = HashMap::new();
-        let mut rejected = Vec::new();
+        let (mut associated, mut rejected) = (HashMap::new(), Vec::new());
         for (index, part, id) in references {
             if rejected.len() >= REPORTED_RECORDS_MAX {
                 break;
@@ -67,17 +67,22 @@ impl SchemaRegistry {
                 continue;
             };
             let strategy = if part == RecordPart::Key { validation.keys } else { validation.values };
-            if strategy == Some(SubjectNameStrategy::Topic)
-                && self.is_registered(&format!("{topic}-{}", part.name()), id).await
-            {
+            if strategy == Some(SubjectNameStrategy::Topic) && self.is_registered(topic, part.name(), id).await {
                 continue;
             }
             if let Entry::Vacant(unknown) = subjects.entry(id) {
-                unknown.insert(self.subjects_for_schema(id, api_key).await?);
+                unknown.insert(self.subjects_for_schema(id, DEFAULT_CONTEXT, api_key).await?);
             }
             let is_match =
                 |subject: &String| strategy.is_none_or(|strategy| part.matches_subject(strategy, topic, subject));
-            if !subjects[&id].iter().any(is_match) {
+            if subjects[&id].iter().any(is_match) {
+                continue;
+            }
+            if let Entry::Vacant(unknown) = associated.entry((part, id)) {
+                let follows_associations = strategy == Some(SubjectNameStrategy::Topic);
+                unknown.insert(follows_associations && self.is_associated(topic, part, id, api_key).await?);
+            }
+            if !associated[&(part, id)] {
                 rejected
                     .push((index, Some(format!("the schema id of the {} is not registered for {topic}", part.name()))));
             }
@@ -96,8 +101,35 @@ impl SchemaRegistry {
         Err(AppendFailure { code: ErrorCode::INVALID_RECORD, message: Some(message), records: rejected })
     }
 
-    /// Returns the subjects under which a schema is registered; empty for an unknown id.
-    async fn subjects_for_schema(&self, id: SchemaId, api_key: i16) -> Result<Vec<String>, AppendFailure> {
+    /// Whether the schema is registered under a subject that is associated with the topic's keys or values.
+    async fn is_associated(
+        &self,
+        topic: &str,
+        part: RecordPart,
+        id: SchemaId,
+        api_key: i16,
+    ) -> Result<bool, AppendFailure> {
+        #[derive(Deserialize)]
+        struct Association {
+            subject: String,
+        }
+        let path = format!("/associations/resources/-/{topic}?associationType={}", part.name());
+        for Association { subject } in self.list(&path, api_key).await? {
+            let context = subject.strip_prefix(':').and_then(|rest| Some(rest.split_once(':')?.0));
+            if self.subjects_for_schema(id, context.unwrap_or(DEFAULT_CONTEXT), api_key).await?.contains(&subject) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the subjects of a context under which a schema is registered; empty for an unknown id.
+    async fn subjects_for_schema(
+        &self,
+        id: SchemaId,
+        context: &str,
+        api_key: i16,
+    ) -> Result<Vec<String>, AppendFailure> {
         #[derive(Deserialize)]
         struct ContextId {
             context: String,
@@ -107,11 +139,15 @@ impl SchemaRegistry {
             SchemaId::Number(number) => Some(number),
             SchemaId::Guid(_) => {
                 let ids: Vec<ContextId> = self.list(&format!("/schemas/guids/{}/ids", id), api_key).await?;
-                ids.iter().find(|entry| entry.context == DEFAULT_CONTEXT).map(|entry| entry.id)
+                ids.iter().find(|entry| entry.context == context).map(|entry| entry.id)
             }
         };
+        let query = match context {
+            DEFAULT_CONTEXT => String::new(),
+            named => format!("?subject={}", http_client::percent_encoded(&format!(":{named}:"))),
+        };
         match number {
-            Some(number) => self.list(&format!("/schemas/ids/{number}/subjects"), api_key).await,
+            Some(number) => self.list(&format!("/schemas/ids/{number}/subjects{query}"), api_key).await,
             None => Ok(Vec::new()),
         }
     }

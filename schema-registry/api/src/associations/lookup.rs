@@ -1,5 +1,7 @@
 //! Looks up associations. A caller sees those of the topics whose subjects it may read.
 
+use schemas::wire_format::SchemaId;
+
 use super::index::{Association, Lifecycle};
 use super::request::{self, Resource, TOPIC};
 use crate::Registry;
@@ -59,6 +61,16 @@ fn is_visible(association: &Association, request: &Request<'_>) -> bool {
 }
 
 impl Registry {
+    /// Whether the schema is registered under `{topic}-{part}`, or under a subject that is associated with that part of
+    /// the topic's records. `part` is `key` or `value`.
+    pub fn is_registered_for_topic(&self, topic: &str, part: &str, id: SchemaId) -> bool {
+        let mut associated = self.store.associations().of_resource_name(topic).map(|found| &found.key);
+        self.is_registered(&format!("{topic}-{part}"), id)
+            || associated.any(|key| {
+                key.resource_type == TOPIC && key.association_type == part && self.is_registered(&key.subject, id)
+            })
+    }
+
     pub(super) fn select<'a>(&'a self, selector: &'a Selector) -> Box<dyn Iterator<Item = &'a Association> + 'a> {
         let index = self.store.associations();
         match selector {
