@@ -6,7 +6,8 @@
 
 use std::ops::RangeInclusive;
 
-use state::cluster::MetadataVersion;
+use protocol::ErrorCode;
+use state::cluster::{ApiError, Image, MetadataVersion};
 
 /// The feature whose level is the cluster's [`MetadataVersion`].
 pub(crate) use client::health::METADATA_VERSION_FEATURE as OTTLA_METADATA_VERSION;
@@ -31,6 +32,22 @@ pub(crate) struct Feature {
     pub(crate) levels: RangeInclusive<i16>,
     /// The finalized level.
     pub(crate) level: i16,
+}
+
+/// Requires that the cluster has reached `version`. The error names `what` needs it, and the `level` that enables it.
+pub(crate) fn require_finalized(
+    image: &Image,
+    version: MetadataVersion,
+    what: &str,
+    level: &str,
+) -> Result<(), ApiError> {
+    if image.metadata_version() >= version {
+        return Ok(());
+    }
+    let message = format!(
+        "{what} are enabled once the last upgrade is finalized. Run `kafka-features upgrade --feature {level}`."
+    );
+    Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message))
 }
 
 /// All features of a cluster with the metadata version `finalized`, sorted by name.

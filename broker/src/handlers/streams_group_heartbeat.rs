@@ -17,7 +17,7 @@ use super::create_topics;
 use crate::config::streams_settings;
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
-use crate::features::STREAMS_GROUPS_VERSION;
+use crate::features::{STREAMS_GROUPS_VERSION, require_finalized};
 
 const FIRST_TAG_STATUS_VERSION: i16 = 1;
 /// The number of internal topics that one heartbeat creates, which bounds the memory of the creation.
@@ -60,11 +60,7 @@ pub(crate) async fn handle(
 
 /// Requires that streams groups are enabled, and that the client may perform `operation` on the group.
 pub(super) fn check_group(context: &Context, operation: Operation, group_id: &str) -> Result<(), ApiError> {
-    if context.broker.image().metadata_version() < STREAMS_GROUPS_VERSION {
-        let message = "Streams groups are enabled once the last upgrade is finalized. Run `kafka-features upgrade \
-                       --feature streams.version=1`.";
-        return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
-    }
+    require_finalized(&context.broker.image(), STREAMS_GROUPS_VERSION, "Streams groups", "streams.version=1")?;
     context.check(operation, Resource::group(group_id)).map_err(default_error)
 }
 

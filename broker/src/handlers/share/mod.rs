@@ -20,18 +20,14 @@ use state::group::{GroupRequest, GroupResponse, ShareGroup, ShareGroupOperation}
 use super::authorization::default_error;
 use crate::context::Context;
 use crate::coordinator::expect_response;
-use crate::features::SHARE_GROUPS_VERSION;
+use crate::features::{SHARE_GROUPS_VERSION, require_finalized};
 
 /// The length of a UUID, which is what clients use.
 const MEMBER_ID_MAX_CHARS: usize = 36;
 
 /// Requires that share groups are enabled, and that the client may perform `operation` on the group.
 fn check_group(context: &Context, operation: Operation, group_id: &str) -> Result<(), ApiError> {
-    if context.broker.image().metadata_version() < SHARE_GROUPS_VERSION {
-        let message = "Share groups are enabled once the last upgrade is finalized. Run `kafka-features upgrade \
-                       --feature share.version=2`.";
-        return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
-    }
+    require_finalized(&context.broker.image(), SHARE_GROUPS_VERSION, "Share groups", "share.version=2")?;
     context.check(operation, Resource::group(group_id)).map_err(default_error)
 }
 
