@@ -10,6 +10,7 @@ use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
 use test_support::broker_process::BrokerProcess;
 use test_support::journal_power_loss::erase_journaled_records;
+use test_support::topics::{create_topic, send_once};
 
 use super::state_listing::{self, list_state};
 use super::{
@@ -18,6 +19,9 @@ use super::{
 
 /// The highest zstd level that is reasonably fast.
 const ZSTD_LEVEL: i32 = 19;
+const JOURNALED_TOPIC: &str = "journaled";
+/// Far more writes than the broker needs to decide that a journal pays off.
+const JOURNAL_WRITES_MAX: usize = 1000;
 const SAMPLE_BYTES_MAX: usize = 1 << 30;
 /// Keeps the internal topics and the journal small.
 const SETTINGS: [&str; 4] = [
@@ -67,7 +71,7 @@ async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
     if shutdown_kind == STOPPED {
         settings::force_metadata_snapshot(&cluster, "formats").await;
     }
-    let stored = list_state(&cluster).await;
+    let mut stored = list_state(&cluster).await;
     let lost: Vec<_> = acknowledged.iter().filter(|line| stored.binary_search(line).is_err()).collect();
     assert!(lost.is_empty(), "acknowledged but missing: {lost:#?}");
 
@@ -77,6 +81,8 @@ async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
     } else {
         let topic_partition = TopicPartition::new(IDEMPOTENT_TOPIC, 0);
         let batches = state_listing::read_batches(&cluster.any().await.unwrap(), &topic_partition, 0).await;
+        stored.extend(write_through_journal(&broker, &cluster).await);
+        stored.sort();
         broker.crash();
         append_torn_batch(&broker.data_dir().join(topic_partition.to_string()), &batches[0]);
         assert!(erase_journaled_records(&broker.data_dir()) > 0, "the sample must depend on its journal; try again");
@@ -88,6 +94,19 @@ async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     assert_same_state(&stored, &list_state(&cluster).await, &sample);
+}
+
+/// Writes records that are durable only in the journal for the next second, and returns their topic's listing.
+async fn write_through_journal(broker: &BrokerProcess, cluster: &Cluster) -> Vec<String> {
+    create_topic(cluster, JOURNALED_TOPIC, 1, &[("retention.ms", "-1")]).await;
+    for _ in (0..JOURNAL_WRITES_MAX).take_while(|_| !broker.log().contains("journal created")) {
+        send_once(cluster, JOURNALED_TOPIC, b"before the journal").await.unwrap();
+    }
+    send_once(cluster, JOURNALED_TOPIC, b"in the journal").await.unwrap();
+    let mut lines = state_listing::topic_lines(cluster, &cluster.topic(JOURNALED_TOPIC).await.unwrap()).await;
+    lines.sort();
+    lines.dedup();
+    lines
 }
 
 pub(super) fn build_clock_shim(directory: &Path) -> PathBuf {

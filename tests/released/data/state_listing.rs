@@ -26,15 +26,19 @@ const TEXT_BYTES_MAX: usize = 80;
 pub(super) async fn list_state(cluster: &Cluster) -> Vec<String> {
     let mut lines = coordinator_state::lines(cluster).await;
     for topic in cluster.topics(None).await.unwrap() {
-        let topic = topic.unwrap();
-        lines.push(format!("topic {} id={} partitions={}", topic.name, topic.id, topic.partition_count()));
-        // Skip the records of internal topics: their content is already listed through the coordinators' APIs.
-        for partition in topic.partitions.iter().filter(|_| !topic.is_internal) {
-            partition_lines(cluster, &topic, partition.index, &mut lines).await;
-        }
+        lines.extend(topic_lines(cluster, &topic.unwrap()).await);
     }
     lines.sort();
     lines.dedup();
+    lines
+}
+
+pub(super) async fn topic_lines(cluster: &Cluster, topic: &TopicMetadata) -> Vec<String> {
+    let mut lines = vec![format!("topic {} id={} partitions={}", topic.name, topic.id, topic.partition_count())];
+    // Skip the records of internal topics: their content is already listed through the coordinators' APIs.
+    for partition in topic.partitions.iter().filter(|_| !topic.is_internal) {
+        partition_lines(cluster, topic, partition.index, &mut lines).await;
+    }
     lines
 }
 
