@@ -83,6 +83,12 @@ public final class WordCountCrashTest {
         second.kill();
         counts.reader.mark();
         awaitProgress("the second instance was killed, and its standby took over");
+        // So far, the open transactions and the progress after a restart could have been the second instance's.
+        for (int kill = 0; kill < 2; kill++) {
+            killInTransaction("killed in a transaction as the only instance");
+            program.start();
+            awaitProgress("restarted as the only instance");
+        }
         changeProtocol("classic");
     }
 
