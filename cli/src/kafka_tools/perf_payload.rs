@@ -101,7 +101,7 @@ impl Payload {
 /// The source of record keys, which are decimal numbers below a limit.
 pub(super) enum Keys {
     None,
-    InTurn(u64),
+    RoundRobin(u64),
     Random(u64),
 }
 
@@ -114,7 +114,7 @@ impl Keys {
         match (parsed.value("key-distribution")?.unwrap_or("none"), parsed.number::<i32>("record-key-range")?) {
             (_, Some(..=0)) => Err(usage("--record-key-range should be greater than zero.")),
             ("none", None) => Ok(Keys::None),
-            ("range", Some(keys)) => Ok(Keys::InTurn(keys.unsigned_abs().into())),
+            ("range", Some(keys)) => Ok(Keys::RoundRobin(keys.unsigned_abs().into())),
             ("random", Some(keys)) => Ok(Keys::Random(keys.unsigned_abs().into())),
             ("none", _) => {
                 Err(usage("--key-distribution must be 'range' or 'random' when --record-key-range is specified."))
@@ -130,7 +130,7 @@ impl Keys {
     pub(super) fn key(&self, number: u64, seed: u64) -> Option<Bytes> {
         match self {
             Keys::None => None,
-            Keys::InTurn(keys) => Some((number % keys).to_string().into()),
+            Keys::RoundRobin(keys) => Some((number % keys).to_string().into()),
             // Invert the seed, so that the key does not determine which value is chosen from a file.
             Keys::Random(keys) => Some((hash(number, !seed) % keys).to_string().into()),
         }

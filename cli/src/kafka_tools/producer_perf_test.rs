@@ -23,7 +23,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("payload-file", "file", "File of payloads, from which each record's value is chosen at random"),
     value("payload-delimiter", "text", "Delimiter between the payloads in the file (default: newline)"),
     switch("payload-monotonic", "Use increasing integers as payloads instead of random bytes"),
-    value("key-distribution", "none|range|random", "Send no keys (default), or keys in turn or at random"),
+    value("key-distribution", "none|range|random", "Send no keys (default), round-robin keys or random keys"),
     value("record-key-range", "n", "Number of distinct keys; required with a key distribution"),
     value("random-seed", "n", "Seed for random keys and payloads (default: 0)"),
     value("throughput", "n", "Maximum records per second; -1 for unlimited"),
