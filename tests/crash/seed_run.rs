@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::{Cluster, TopicPartition, fetch_committed};
 use test_support::binary_under_test::ottla_path;
@@ -143,7 +143,12 @@ impl SeedRun {
 
         let delay = Duration::from_millis(self.random.u64(10..150));
         tokio::time::sleep(delay).await;
-        self.events.push(format!("killed after {delay:?}"));
+        // On a slow disk, a deletion seldom completes within the delay.
+        let awaits_deletion = self.random.u32(..4) == 0;
+        if awaits_deletion {
+            self.await_next_deletion().await;
+        }
+        self.events.push(format!("killed after {delay:?}{}", if awaits_deletion { " and a deletion" } else { "" }));
         self.crash_and_restart(&stop);
 
         for writer in writers {
@@ -156,6 +161,15 @@ impl SeedRun {
         self.topic_admin = Some(self.join(topic_admin).await);
         self.join(deleter).await;
         self.check().await;
+    }
+
+    async fn await_next_deletion(&self) {
+        let deletions = || self.ledger.lock().unwrap().deletions;
+        let (before, started) = (deletions(), Instant::now());
+        while deletions() == before {
+            assert!(started.elapsed() < RECOVERY_TIMEOUT, "no DeleteRecords request succeeded");
+            tokio::time::sleep(Duration::from_millis(1)).await; // poll interval
+        }
     }
 
     async fn join<T>(&self, task: tokio::task::JoinHandle<T>) -> T {
