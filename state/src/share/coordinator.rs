@@ -136,7 +136,7 @@ impl ShareCoordinator {
                 if !state.delivery.is_started() {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                state.delivery.0.truncate(log_end_offset);
+                state.delivery.truncate(log_end_offset);
                 StoredState { leader_epoch, ..state }
             }
             ShareOperation::Write(written) => {

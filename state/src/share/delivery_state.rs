@@ -3,9 +3,11 @@
 //! Merging two states keeps the further progress of each offset. The order of writes therefore does not matter, and a
 //! delayed or repeated write cannot undo an acknowledgement.
 
+use std::ops::Range;
+
 use protocol::internal::StateBatch;
 
-use super::ranges::{Delivery, DeliverySummary, RANGE_BYTES, Ranges, Status};
+use super::ranges::{Delivery, DeliverySummary, Ranges, Status};
 
 /// Kafka's numbers for the states that are stored.
 const AVAILABLE: i8 = 0;
@@ -18,7 +20,19 @@ const NOT_STARTED: i64 = -1;
 
 /// A share partition's progress, as stored in `__share_group_state`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeliveryState(pub(super) Ranges);
+pub struct DeliveryState {
+    start_offset: i64,
+    /// In offset order, without offsets that were never delivered. Adjacent ranges differ.
+    ranges: Box<[StoredRange]>,
+}
+
+/// Offsets with equal state. It has no room for a lock, and so takes half the memory of a leader's range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct StoredRange {
+    offsets: Range<i64>,
+    state: i8,
+    count: i16,
+}
 
 impl Default for DeliveryState {
     fn default() -> DeliveryState {
@@ -29,7 +43,7 @@ impl Default for DeliveryState {
 impl DeliveryState {
     /// A state in which no record from `start_offset` on has been delivered. A negative offset means not started.
     pub fn starting_at(start_offset: i64) -> DeliveryState {
-        DeliveryState(Ranges::new(start_offset.max(NOT_STARTED)))
+        DeliveryState { start_offset: start_offset.max(NOT_STARTED), ranges: Box::default() }
     }
 
     /// Builds a state from Kafka's representation, whose batches may overlap.
@@ -41,7 +55,7 @@ impl DeliveryState {
 
     /// The first offset that is not finished, or −1 if the group has not read the partition yet.
     pub fn start_offset(&self) -> i64 {
-        self.0.start_offset()
+        self.start_offset
     }
 
     /// Whether the group has a start offset in the partition.
@@ -51,29 +65,61 @@ impl DeliveryState {
 
     /// The number of acknowledged and archived offsets after the start offset.
     pub fn finished_count(&self) -> i64 {
-        let finished = self.0.iter().filter(|(_, delivery)| delivery.is_finished());
-        finished.fold(0, |count, (offsets, _)| count.saturating_add(offsets.end - offsets.start))
+        let finished = self.ranges.iter().filter(|range| matches!(range.state, ACKNOWLEDGED | ARCHIVED));
+        finished.fold(0, |count, range| count.saturating_add(range.offsets.end - range.offsets.start))
     }
 
     /// Counts the records that have been delivered but are not finished.
     pub fn summary(&self) -> DeliverySummary {
-        self.0.summary()
+        self.to_ranges().summary()
     }
 
     /// The state in Kafka's representation.
     pub fn batches(&self) -> Vec<StateBatch> {
-        let batches = self.0.iter().map(|(offsets, delivery)| StateBatch {
-            first_offset: offsets.start,
-            last_offset: offsets.end - 1,
-            delivery_state: match delivery.status {
-                Status::Available | Status::Acquired { .. } => AVAILABLE,
-                Status::Archiving(_) => ARCHIVING,
-                Status::Acknowledged => ACKNOWLEDGED,
-                Status::Archived => ARCHIVED,
-            },
-            delivery_count: delivery.count,
+        let batches = self.ranges.iter().map(|range| StateBatch {
+            first_offset: range.offsets.start,
+            last_offset: range.offsets.end - 1,
+            delivery_state: range.state,
+            delivery_count: range.count,
         });
         batches.collect()
+    }
+
+    /// Drops the locks, together with the deliveries that they stand for, and the dead-letter causes.
+    pub(super) fn from_ranges(ranges: &Ranges) -> DeliveryState {
+        let mut stored: Vec<StoredRange> = Vec::new();
+        for (offsets, delivery) in ranges.iter() {
+            let (state, count) = match delivery.status {
+                Status::Available => (AVAILABLE, delivery.count),
+                Status::Acquired { .. } => (AVAILABLE, delivery.count - 1),
+                Status::Archiving(_) => (ARCHIVING, delivery.count),
+                Status::Acknowledged => (ACKNOWLEDGED, delivery.count),
+                Status::Archived => (ARCHIVED, delivery.count),
+            };
+            match stored.last_mut() {
+                _ if (state, count) == (AVAILABLE, 0) => {}
+                Some(last) if (last.offsets.end, last.state, last.count) == (offsets.start, state, count) => {
+                    last.offsets.end = offsets.end;
+                }
+                _ => stored.push(StoredRange { offsets, state, count }),
+            }
+        }
+        DeliveryState { start_offset: ranges.start_offset(), ranges: stored.into() }
+    }
+
+    pub(super) fn to_ranges(&self) -> Ranges {
+        let mut ranges = Ranges::new(self.start_offset);
+        for range in &self.ranges {
+            ranges.set(range.offsets.clone(), to_delivery(range.state, range.count));
+        }
+        ranges
+    }
+
+    /// Forgets all offsets from `end_offset` on.
+    pub(super) fn truncate(&mut self, end_offset: i64) {
+        let mut ranges = self.to_ranges();
+        ranges.truncate(end_offset);
+        *self = DeliveryState::from_ranges(&ranges);
     }
 
     pub(super) fn merge(&mut self, other: &DeliveryState) {
@@ -81,25 +127,31 @@ impl DeliveryState {
     }
 
     pub(super) fn merge_batches(&mut self, start_offset: i64, batches: &[StateBatch]) {
-        self.0.advance_start(start_offset);
+        let mut ranges = self.to_ranges();
+        ranges.advance_start(start_offset);
         for batch in batches {
-            let status = match batch.delivery_state {
-                ACKNOWLEDGED => Status::Acknowledged,
-                ARCHIVING => Status::Archiving(None),
-                ARCHIVED => Status::Archived,
-                _ => Status::Available,
-            };
-            let new = Delivery { status, count: batch.delivery_count.max(0) };
+            let new = to_delivery(batch.delivery_state, batch.delivery_count);
             let progress = |delivery: &Delivery| {
                 (delivery.is_finished(), delivery.is_archiving(), delivery.count, delivery.status == Status::Archived)
             };
             let offsets = batch.first_offset.max(0)..batch.last_offset.saturating_add(1);
-            self.0.update(offsets, |old| (progress(&new) > progress(old)).then(|| new.clone()));
+            ranges.update(offsets, |old| (progress(&new) > progress(old)).then(|| new.clone()));
         }
-        self.0.advance_start(start_offset);
+        ranges.advance_start(start_offset);
+        *self = DeliveryState::from_ranges(&ranges);
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        self.0.len() * RANGE_BYTES
+        size_of_val(&*self.ranges)
     }
+}
+
+fn to_delivery(state: i8, count: i16) -> Delivery {
+    let status = match state {
+        ACKNOWLEDGED => Status::Acknowledged,
+        ARCHIVING => Status::Archiving(None),
+        ARCHIVED => Status::Archived,
+        _ => Status::Available,
+    };
+    Delivery { status, count: count.max(0) }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 
 use super::delivery_state::DeliveryState;
-use super::ranges::{DeadLetterCause, Delivery, DeliverySummary, RANGE_BYTES, Ranges, Status};
+use super::ranges::{DeadLetterCause, Delivery, DeliverySummary, Ranges, Status};
 use crate::cluster::ApiError;
 
 /// How far past the window records are acquired to finish a batch. A share partition therefore has at most one range for
@@ -115,7 +115,7 @@ pub struct SharePartition {
 impl SharePartition {
     /// Resumes from a saved state, which must have a start offset.
     pub fn new(state: DeliveryState, limits: DeliveryLimits) -> SharePartition {
-        SharePartition { ranges: state.0, limits, version: 0 }
+        SharePartition { ranges: state.to_ranges(), limits, version: 0 }
     }
 
     /// Applies changed group settings. Existing locks keep their deadlines.
@@ -130,13 +130,7 @@ impl SharePartition {
 
     /// The state to save. A delivery in progress is not counted, so that failovers cannot exhaust a record's attempts.
     pub fn state(&self) -> DeliveryState {
-        let mut ranges = self.ranges.clone();
-        ranges.update(self.tracked_offsets(), |delivery| match delivery.status {
-            Status::Acquired { .. } => Some(Delivery { status: Status::Available, count: delivery.count - 1 }),
-            Status::Archiving(Some(_)) => Some(Delivery { status: Status::Archiving(None), count: delivery.count }),
-            _ => None,
-        });
-        DeliveryState(ranges)
+        DeliveryState::from_ranges(&self.ranges)
     }
 
     /// The offset at which to read the log for the next acquisition, or `None` if the window has no available record.
@@ -191,9 +185,9 @@ impl SharePartition {
         self.archive_if(offsets, Delivery::is_archiving);
     }
 
-    /// An estimate of the memory that the ranges take.
+    /// The memory that the ranges take.
     pub fn heap_bytes(&self) -> usize {
-        self.ranges.len() * RANGE_BYTES
+        self.ranges.heap_bytes()
     }
 
     /// Archives the available records that retention or DeleteRecords has removed.
@@ -335,9 +329,9 @@ impl SharePartition {
         if offsets.end > self.ranges.end_offset() {
             let message = format!("Offset {} has not been delivered to the group.", offsets.end - 1);
             // Without any record in flight, the member's locks were most likely lost in a failover.
-            let code = match self.ranges.len() > 0 {
-                true => ErrorCode::INVALID_REQUEST,
-                false => ErrorCode::INVALID_RECORD_STATE,
+            let code = match self.ranges.is_empty() {
+                true => ErrorCode::INVALID_RECORD_STATE,
+                false => ErrorCode::INVALID_REQUEST,
             };
             return Err(ApiError::new(code, message));
         }
