@@ -13,6 +13,8 @@ const SHOWN_MAX_CHARS: usize = 200;
 pub(crate) struct RegistryError {
     /// The registry's error code, or 0 if the server is unreachable or is not a registry.
     pub(crate) code: u32,
+    /// The HTTP status of an error response.
+    status: Option<u16>,
     message: String,
 }
 
@@ -25,7 +27,7 @@ struct ErrorBody {
 impl RegistryError {
     /// Builds the error for an unreachable registry.
     pub(crate) fn unreachable(reason: String) -> RegistryError {
-        RegistryError { code: 0, message: format!("cannot reach the Schema Registry: {reason}") }
+        RegistryError { code: 0, status: None, message: format!("cannot reach the Schema Registry: {reason}") }
     }
 
     /// Parses a response into a value or an error.
@@ -39,16 +41,25 @@ impl RegistryError {
         }
         match serde_json::from_slice(body) {
             Ok(ErrorBody { error_code: code, message }) => {
-                Err(RegistryError { code, message: format!("{message} [registry {url}]") })
+                Err(RegistryError { code, status: Some(status), message: format!("{message} [registry {url}]") })
             }
-            Err(_) if matches!(status, 401 | 403) => {
-                Err(RegistryError { code: status.into(), message: format!("status {status} [registry {url}]") })
-            }
+            Err(_) if matches!(status, 401 | 403) => Err(RegistryError {
+                code: status.into(),
+                status: Some(status),
+                message: format!("status {status} [registry {url}]"),
+            }),
             Err(_) => {
                 let excerpt: String = String::from_utf8_lossy(body).chars().take(SHOWN_MAX_CHARS).collect();
-                Err(not_a_registry(format!("status {status} {:?}", excerpt.trim())))
+                let error = not_a_registry(format!("status {status} {:?}", excerpt.trim()));
+                Err(RegistryError { status: Some(status), ..error })
             }
         }
+    }
+
+    /// Returns whether a request for a list failed because the registry does not implement it. Registries differ in the
+    /// body of this response.
+    pub(crate) fn is_unknown_route(&self) -> bool {
+        matches!(self.status, Some(404 | 405 | 501))
     }
 
     /// Returns whether the subject, version or schema was not found.

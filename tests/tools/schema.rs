@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tempfile::TempDir;
+use test_support::http_client;
 use test_support::tool_broker::ToolBroker;
 
 const SCHEMA_WITH_ID: &str =
@@ -213,6 +214,55 @@ fn schema_export_and_import_round_trip_idempotently() {
         error.contains("nothing was imported: a/value version 1 already exists with a different schema"),
         "{error}"
     );
+}
+
+fn send_to_registry(broker: &ToolBroker, method: &str, path: &str, body: &str) {
+    let response = http_client::send(broker.registry.trim_start_matches("http://"), method, path, body);
+    assert!(response.status < 300, "{method} {path}: {}", response.body);
+}
+
+fn associate(broker: &ToolBroker, topic: &str, id: &str, association: &serde_json::Value) {
+    let body =
+        json!({"resourceName": topic, "resourceNamespace": "prod", "resourceId": id, "associations": [association]});
+    send_to_registry(broker, "POST", "/associations", &body.to_string());
+}
+
+#[test]
+fn schema_export_and_import_carry_associations() {
+    let (from, to, files) = (ToolBroker::start(&[]), ToolBroker::start(&[]), SchemaFiles::new());
+    let (export, import) = (["schema", "export", "-"], ["schema", "import", "-"]);
+    for subject in ["shared", "owned"] {
+        from.run(&["schema", "register", subject, &files.write("id.avsc", SCHEMA_WITH_ID)]);
+    }
+    assert!(!from.run(&export).contains("associations"), "earlier releases can read an export without associations");
+    // More than one page.
+    for number in 0..51 {
+        associate(&from, &format!("t{number}"), &format!("id{number}"), &json!({"subject": "shared"}));
+    }
+    associate(&from, "t1", "id1", &json!({"subject": "owned", "associationType": "key", "lifecycle": "STRONG"}));
+    associate(&from, "fixed", "fixed-id", &json!({"schema": {"schema": SCHEMA_WITH_ID}}));
+
+    let directory = files.0.path().join("out");
+    let directory = directory.to_str().unwrap();
+    let summary = from.run(&["schema", "export", directory]);
+    assert_eq!(summary, format!("exported 3 versions and 53 associations to {directory}\n"));
+    let summary = to.run(&["schema", "import", directory]);
+    assert_eq!(summary, "imported 3 versions; 0 already existed\nimported 53 associations; 0 already existed\n");
+    let exported = from.run(&export);
+    assert!(exported.contains("\"frozen\": true"), "{exported}");
+    let without_times = |text: &str| text.lines().filter(|line| !line.contains("\"ts\"")).collect::<String>();
+    assert_eq!(without_times(&to.run(&export)), without_times(&exported));
+
+    send_to_registry(&to, "DELETE", "/associations/resources/id0", "");
+    for (id, subject) in [("id0", "other"), ("another-id", "shared")] {
+        to.run(&["schema", "register", subject, &files.write("id.avsc", SCHEMA_WITH_ID)]);
+        associate(&to, "t0", id, &json!({"subject": subject}));
+        let error = to.run_failing(&import, &exported);
+        assert!(error.contains(&format!("nothing was imported: topic t0 (resource ID {id}) already has")), "{error}");
+        send_to_registry(&to, "DELETE", &format!("/associations/resources/{id}"), "");
+    }
+    let summary = to.run_with_stdin(&import, &exported);
+    assert_eq!(summary, "imported 0 versions; 3 already existed\nimported 1 associations; 52 already existed\n");
 }
 
 #[test]

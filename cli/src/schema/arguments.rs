@@ -50,7 +50,7 @@ pub(crate) enum SchemaCommand {
     Config(SchemaSettingArgs),
     /// Show or set the mode: readwrite, readonly or import
     Mode(SchemaSettingArgs),
-    /// Export all subjects, including IDs, compatibility levels and soft-deleted versions
+    /// Export all subjects, including IDs, compatibility levels, associations and soft-deleted versions
     Export(SchemaTransferArgs),
     /// Import an export, preserving schema IDs and keeping existing schemas
     Import(SchemaTransferArgs),

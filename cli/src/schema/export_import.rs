@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::associations::{self, Association};
 use super::references::resolve_in_context;
 use super::registry_client::{RegisterResponse, RegistryClient};
 use super::settings::Setting;
@@ -34,6 +35,9 @@ struct Scope {
     config: Option<Value>,
     #[serde(default)]
     versions: Vec<SchemaVersion>,
+    /// Omitted if empty, because earlier releases reject unknown fields.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    associations: Vec<Association>,
 }
 
 /// A subject and a version number.
@@ -54,6 +58,16 @@ pub(super) fn export(registry: &RegistryClient, to: &str) -> Outcome {
         scope.subject.clone_from(&version.subject);
         scope.versions.push(version);
     }
+    for association in associations::fetch_all(registry)? {
+        // An association cannot be imported without its subject, which ACLs may hide.
+        match scopes.get_mut(&association.subject) {
+            Some(scope) => scope.associations.push(association),
+            None => eprintln!(
+                "ottla: skipped an association with {}, because the subject is not visible; check its ACLs",
+                association.subject
+            ),
+        }
+    }
     for scope in scopes.values_mut() {
         scope.config = Setting::CompatibilityLevel.fetch(registry, &scope.subject)?;
     }
@@ -63,7 +77,11 @@ pub(super) fn export(registry: &RegistryClient, to: &str) -> Outcome {
     }
     write_files(Path::new(to), &scopes)?;
     let versions: usize = scopes.iter().map(|scope| scope.versions.len()).sum();
-    print_text(&format!("exported {versions} versions to {to}\n"))
+    let associations = match scopes.iter().map(|scope| scope.associations.len()).sum::<usize>() {
+        0 => String::new(),
+        count => format!(" and {count} associations"),
+    };
+    print_text(&format!("exported {versions} versions{associations} to {to}\n"))
 }
 
 /// Fetches all versions, including soft-deleted ones. Fills in the `deleted` field if the registry omits it.
@@ -136,10 +154,14 @@ pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
     let mut scopes = read(from)?;
     let versions: Vec<SchemaVersion> =
         scopes.iter_mut().flat_map(|scope| std::mem::take(&mut scope.versions)).collect();
+    let associations: Vec<Association> =
+        scopes.iter_mut().flat_map(|scope| std::mem::take(&mut scope.associations)).collect();
     let total = versions.len();
     let subjects: BTreeSet<String> = versions.iter().map(|version| version.subject.clone()).collect();
     let missing = missing(registry, versions)?;
-    let written: BTreeSet<&str> = missing.iter().map(|version| version.subject.as_str()).collect();
+    let missing_associations = associations::missing(registry, &associations)?;
+    let mut written: BTreeSet<&str> = missing.iter().map(|version| version.subject.as_str()).collect();
+    written.extend(missing_associations.iter().map(|association| association.subject.as_str()));
     let mut modes = Vec::new();
     let mut outcome = Ok(());
     for subject in subjects {
@@ -151,6 +173,8 @@ pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
         }
     }
     let outcome = outcome.and_then(|()| write(registry, &missing));
+    let outcome =
+        outcome.and_then(|()| missing_associations.iter().try_for_each(|association| association.create(registry)));
     let restore_results = modes.into_iter().map(|(subject, previous_mode)| match previous_mode {
         Some(mode) => Setting::Mode.set(registry, &subject, &mode),
         None => Setting::Mode.unset(registry, &subject),
@@ -172,8 +196,15 @@ pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
             Setting::put_config(registry, subject, config)?;
         }
     }
-    let existing_count = total - missing.len();
-    print_text(&format!("imported {} versions; {existing_count} already existed\n", missing.len()))
+    print_imported("versions", missing.len(), total)?;
+    if !associations.is_empty() {
+        print_imported("associations", missing_associations.len(), associations.len())?;
+    }
+    Ok(())
+}
+
+fn print_imported(noun: &str, imported: usize, total: usize) -> Outcome {
+    print_text(&format!("imported {imported} {noun}; {} already existed\n", total - imported))
 }
 
 /// Returns the versions that the registry lacks, in dependency order.

@@ -1,6 +1,7 @@
 //! `ottla schema`: manages the subjects, schemas and settings of a Schema Registry.
 
 mod arguments;
+mod associations;
 mod check;
 mod decoder;
 mod delete;

@@ -27,7 +27,7 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The request timeout for a registry that was not configured explicitly.
 const IMPLICIT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of schemas requested per page. A page from Ottla's registry is at most 64 MB; `RESPONSE_MAX_BYTES` is
+/// The number of items requested per page. A page from Ottla's registry is at most 64 MB; `RESPONSE_MAX_BYTES` is
 /// higher, because other registries may add more overhead.
 const PAGE_SIZE: usize = 50;
 const RESPONSE_MAX_BYTES: u64 = 256 << 20;
@@ -132,20 +132,22 @@ impl RegistryClient {
 
     /// Fetches all versions of all subjects, optionally including soft-deleted ones.
     pub(crate) fn versions(&self, with_deleted: bool) -> Result<Vec<SchemaVersion>, RegistryError> {
-        let mut versions: Vec<SchemaVersion> = Vec::new();
+        self.get_all_pages(&format!("/schemas?subjectPrefix=%3A%2A%3A&deleted={with_deleted}"))
+    }
+
+    /// Fetches a list page by page. `target` must have a query string.
+    pub(super) fn get_all_pages<T: DeserializeOwned + PartialEq>(&self, target: &str) -> Result<Vec<T>, RegistryError> {
+        let mut items = Vec::new();
         loop {
-            let target = "/schemas?subjectPrefix=%3A%2A%3A";
-            let offset = versions.len();
-            let page: Vec<SchemaVersion> =
-                self.get(&format!("{target}&deleted={with_deleted}&offset={offset}&limit={PAGE_SIZE}"))?;
+            let page: Vec<T> = self.get(&format!("{target}&offset={}&limit={PAGE_SIZE}", items.len()))?;
             // Also stop if the page repeats the first one: a registry without pagination returns the full list every
             // time.
-            let is_last = page.len() != PAGE_SIZE || page.first() == versions.first();
-            if page.first() != versions.first() || versions.is_empty() {
-                versions.extend(page);
+            let is_last = page.len() != PAGE_SIZE || page.first() == items.first();
+            if page.first() != items.first() || items.is_empty() {
+                items.extend(page);
             }
             if is_last {
-                return Ok(versions);
+                return Ok(items);
             }
         }
     }
