@@ -343,12 +343,19 @@ async fn read_responses(mut stream: impl AsyncRead + Unpin, pending: Arc<Pending
         if !(4..=RESPONSE_MAX_BYTES).contains(&size) {
             break;
         }
-        let mut buffer = vec![0; size];
-        if stream.read_exact(&mut buffer).await.is_err() {
-            break;
-        }
+        let Some(buffer) = read_frame(&mut stream, size).await else { break };
         let id = i32::from_be_bytes([buffer[0], buffer[1], buffer[2], buffer[3]]);
         pending.complete(id, Bytes::from(buffer));
     }
     pending.close();
+}
+
+/// Reads exactly `size_bytes`. Returns `None` if the connection fails or closes first.
+async fn read_frame(stream: impl AsyncRead + Unpin, size_bytes: usize) -> Option<Vec<u8>> {
+    // Do not zero the buffer: jemalloc would discard its pages, and faulting them in again costs more than the read.
+    let (mut buffer, mut frame) = (Vec::with_capacity(size_bytes), stream.take(size_bytes as u64));
+    while buffer.len() < size_bytes {
+        frame.read_buf(&mut buffer).await.ok().filter(|read_bytes| *read_bytes > 0)?;
+    }
+    Some(buffer)
 }

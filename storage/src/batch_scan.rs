@@ -70,14 +70,15 @@ struct BlockReader<R> {
     length: usize,
     /// The start of the next batch.
     position: usize,
-    block: Vec<u8>,
+    /// Not on the heap, where zeroing it would cost a system call and a fault for each page.
+    block: [u8; BLOCK_BYTES],
     /// The part of the range that `block` holds.
     loaded: Range<usize>,
 }
 
 impl<R: Fn(&mut [u8], usize) -> io::Result<()>> BlockReader<R> {
     fn new(read: R, length: usize) -> BlockReader<R> {
-        BlockReader { read, length, position: 0, block: vec![0; BLOCK_BYTES.min(length)], loaded: 0..0 }
+        BlockReader { read, length, position: 0, block: [0; BLOCK_BYTES], loaded: 0..0 }
     }
 
     /// Returns the next batch's header and size, if the batch is complete and has a valid CRC.
