@@ -69,9 +69,15 @@ pub(super) struct SaveProgress {
 pub(crate) struct PendingSave {
     version: u64,
     saved: watch::Receiver<SaveProgress>,
+    has_other_members: bool,
 }
 
 impl PendingSave {
+    /// Whether several sessions were fetching from the share partition when it changed.
+    pub(crate) fn has_other_members(&self) -> bool {
+        self.has_other_members
+    }
+
     /// Waits until the change is durable.
     ///
     /// # Errors
@@ -192,6 +198,6 @@ impl ShareLeader {
     }
 
     fn pending_save(&self, version: u64) -> PendingSave {
-        PendingSave { version, saved: self.saved.subscribe() }
+        PendingSave { version, saved: self.saved.subscribe(), has_other_members: lock(&self.state).leases > 1 }
     }
 }

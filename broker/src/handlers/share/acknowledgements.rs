@@ -74,6 +74,11 @@ impl PendingAcknowledgements {
         self.releases = session.release_records();
     }
 
+    /// The saves of the partitions whose acknowledgements were applied.
+    pub(super) fn saves(&self) -> impl Iterator<Item = &PendingSave> {
+        self.partitions.iter().flat_map(|(_, applied)| applied)
+    }
+
     /// Waits until the changes are durable, and returns each partition's result.
     pub(super) async fn results(self) -> Vec<(PartitionKey, Result<(), ApiError>)> {
         let time_left = || self.deadline.saturating_duration_since(Instant::now());

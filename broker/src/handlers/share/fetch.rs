@@ -21,7 +21,9 @@ use crate::context::{Context, HandlerOutcome};
 use crate::handlers::authorization::default_error;
 use crate::handlers::fetch::SHORT_WAIT;
 use crate::partition::{FetchWaiter, PartitionKey};
-use crate::share::{ConnectionSessions, DeliveredRecords, DeliveryRequest, SharePartitionLease, ShareSession};
+use crate::share::{
+    ConnectionSessions, DeliveredRecords, DeliveryRequest, PendingSave, SharePartitionLease, ShareSession,
+};
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
@@ -35,10 +37,7 @@ pub(crate) async fn handle(context: Context, request: ShareFetchRequest) -> Hand
     let wait = context.broker.partitions().limit_fetch_wait(if context.may_wait { wait } else { wait.min(SHORT_WAIT) });
     let deadline = Instant::now() + wait;
     match ShareFetch::start(context, request) {
-        Ok((fetch, acknowledgements)) => HandlerOutcome::defer(async move {
-            let deliveries = fetch.poll_until(deadline).await;
-            fetch.response(deliveries, acknowledgements.results().await)
-        }),
+        Ok((fetch, acknowledgements)) => HandlerOutcome::defer(fetch.finish(acknowledgements, deadline)),
         Err(ApiError { error: error_code, message }) => {
             let response = ShareFetchResponse { error_code, error_message: Some(message), ..Default::default() };
             if error_code != ErrorCode::SHARE_SESSION_LIMIT_REACHED {
@@ -121,6 +120,21 @@ impl ShareFetch {
             range_records: if request.batch_size > 0 { request.batch_size.into() } else { i64::MAX },
         };
         Ok((fetch, acknowledgements))
+    }
+
+    /// Acquires records and waits until the acknowledgements are durable, in the order that delays the group least.
+    async fn finish(self, acknowledgements: PendingAcknowledgements, deadline: Instant) -> ShareFetchResponse {
+        if acknowledgements.saves().any(PendingSave::has_other_members) {
+            // Records acquired now would occupy the window during the flush, while another member could process them.
+            let acknowledged = acknowledgements.results().await;
+            return self.response(self.poll_until(deadline).await, acknowledged);
+        }
+        if acknowledgements.saves().next().is_some() {
+            // Tokio has queued the task that saves them behind this one. Let it run, so that the flush overlaps the read.
+            tokio::task::yield_now().await;
+        }
+        let deliveries = self.poll_until(deadline).await;
+        self.response(deliveries, acknowledgements.results().await)
     }
 
     /// Waits until there are records, a new error, or no time left.
