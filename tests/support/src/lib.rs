@@ -15,6 +15,8 @@ pub mod binary_under_test;
 pub mod broker_process;
 #[cfg(feature = "storage")]
 pub mod compaction_model;
+#[cfg(feature = "fake-s3")]
+pub mod fake_s3;
 #[cfg(feature = "process")]
 pub mod fault_injection;
 pub mod fuzz;
@@ -30,6 +32,8 @@ pub mod journal_power_loss;
 pub mod log_dirs;
 #[cfg(feature = "storage")]
 pub mod log_fixture;
+#[cfg(feature = "fake-s3")]
+pub mod mock_http;
 #[cfg(feature = "process")]
 pub mod partition_reader;
 pub mod seeds;
