@@ -60,6 +60,7 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &["http-client"],
         forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]],
     },
+    CrateRules { name: "bucket", dir: "libs/bucket", may_import: &["http-client", "security"], forbidden: &[] },
     CrateRules { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
     CrateRules {
         name: "declared",
