@@ -7,6 +7,7 @@ use state::cluster::Image;
 
 use crate::authn::Authenticators;
 use crate::authz::AccessControl;
+use crate::backup::Backup;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
@@ -33,6 +34,7 @@ pub(crate) struct Broker {
     groups: Arc<GroupCoordinators>,
     transactions: Arc<TransactionCoordinators>,
     schema_registry: SchemaRegistry,
+    backup: Option<Arc<Backup>>,
     share_partitions: Arc<SharePartitions>,
     share_sessions: Arc<ShareSessions>,
     fetch_sessions: SessionCache,
@@ -49,13 +51,15 @@ impl Broker {
         let clock = *cluster.partitions().clock();
         let config = Arc::clone(&cluster.config());
         let groups = GroupCoordinators::new(Arc::clone(&cluster), clock);
+        let transactions = TransactionCoordinators::new(Arc::clone(&cluster), Arc::clone(&groups), clock);
         let share_partitions =
             SharePartitions::new(Arc::clone(&cluster), ShareCoordinators::new(Arc::clone(&cluster), clock));
         Broker {
             clock,
             share_sessions: ShareSessions::new(Arc::clone(&share_partitions)),
             share_partitions,
-            transactions: TransactionCoordinators::new(Arc::clone(&cluster), Arc::clone(&groups), clock),
+            backup: Backup::new(&cluster, &transactions),
+            transactions,
             schema_registry: SchemaRegistry::new(Arc::clone(&cluster), Arc::clone(&groups)),
             groups,
             cluster,
@@ -103,6 +107,11 @@ impl Broker {
 
     pub(crate) fn transactions(&self) -> &Arc<TransactionCoordinators> {
         &self.transactions
+    }
+
+    /// `None` without `ottla.bucket`.
+    pub(crate) fn backup(&self) -> Option<&Arc<Backup>> {
+        self.backup.as_ref()
     }
 
     pub(crate) fn schema_registry(&self) -> &SchemaRegistry {

@@ -6,6 +6,7 @@
 
 mod authn;
 mod authz;
+mod backup;
 mod broker;
 mod clock;
 mod cluster;
@@ -32,6 +33,7 @@ mod partition;
 mod principal;
 mod quota;
 pub mod reference_docs;
+mod remote;
 mod replication;
 mod run;
 mod schema_registry;

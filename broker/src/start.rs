@@ -6,6 +6,7 @@ mod log_dirs;
 mod member_marker;
 mod ports;
 mod registration;
+mod restore;
 mod standalone_or_cluster;
 
 use std::future::{Future, pending};
@@ -161,11 +162,17 @@ pub(crate) async fn start_cancellable(
             tokio::select! {
                 joined = joining => joined?,
                 () = reject_connections(&listeners) => return Err(BrokerError::StartupCancelled),
-                () = cancelled => return Err(BrokerError::StartupCancelled),
+                () = &mut cancelled => return Err(BrokerError::StartupCancelled),
             }
         }
     };
 
+    tokio::select! {
+        biased;
+        restored = restore::finish(&broker, &health) => restored?,
+        () = reject_connections(&listeners) => return Err(BrokerError::StartupCancelled),
+        () = cancelled => return Err(BrokerError::StartupCancelled),
+    }
     let stopped = stop.subscribe();
     let cleaner = Cleaner::start(Arc::clone(broker.partitions()))?;
     spawn_maintenance(&broker, &stopped);
@@ -177,6 +184,7 @@ pub(crate) async fn start_cancellable(
     if is_broker {
         broker.cluster().create_initial_topics().await;
         broker.cluster().apply_declared_topics().await;
+        broker.backup().inspect(|backup| backup.start(&stopped));
     }
     serve_kafka_listeners(&broker, listeners, &kafka_handler, &stopped).await;
     health.enter(Phase::Running);
@@ -256,8 +264,9 @@ async fn join_cluster(
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
     let kafka_handler = KafkaHandler::default();
-    let quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
+    let mut quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
     let is_new_dir = !config.data_dir().join(METADATA_DIR).exists();
+    let remote = restore::open_bucket(config, &mut quorum_config, is_new_dir && !source.is_joining()).await?;
     let quorum = start_quorum(quorum_config, health).await?;
     if source.is_joining() {
         let (data_dir, address) = (config.data_dir().clone(), quorum.controller_address());
@@ -281,6 +290,7 @@ async fn join_cluster(
     }
     let partitions = Arc::new(Partitions::new(node_id, dir_set, quorum.image(), config)?);
     partitions.set_broker_epoch(broker_epoch);
+    remote.into_iter().for_each(|remote| partitions.set_remote(remote));
     if needs_session {
         // Start with an expired leadership lease, so that this broker does not act as a partition leader until the
         // controller unfences it. Until then, other brokers may be leading its partitions.

@@ -8,6 +8,7 @@ use clap_complete::Shell;
 use client::Acks;
 
 use crate::acl::AclCommand;
+use crate::backup::BackupCommand;
 use crate::cert::CertCommand;
 use crate::config::ConfigCommand;
 use crate::connection_settings::CONFIG_VARIABLE;
@@ -86,6 +87,7 @@ pub(crate) enum NativeCommand {
     User(UserCommand),
     Acl(AclCommand),
     Quota(QuotaCommand),
+    Backup(BackupCommand),
     Cert(CertCommand),
     Convert(ConvertCommand),
     Cluster(OutputArgs),
@@ -213,6 +215,9 @@ enum Command {
     Cert(CertCommand),
     /// Show the cluster's brokers and health, balance it, remove nodes, or recover it from one data directory
     Cluster(ClusterArgs),
+    /// Create, list and verify restore points, and restore topics
+    #[command(subcommand)]
+    Backup(BackupCommand),
     /// Diagnose connection and cluster problems, and suggest fixes
     Doctor(DoctorArgs),
     /// Benchmark any Kafka-compatible cluster
@@ -314,6 +319,7 @@ impl CommandLine {
                 }
             }
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
+            Command::Backup(subcommand) => NativeCommand::Backup(subcommand),
             Command::Doctor(args) => NativeCommand::Doctor(args),
             Command::Log(subcommand) => NativeCommand::Log(subcommand),
             Command::Perf(subcommand) => NativeCommand::Perf(Box::new(subcommand)),

@@ -23,6 +23,17 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ottla broker --join node1:9092",
         ],
     ),
+    ("ottla backup now", &["ottla backup now"]),
+    ("ottla backup list", &["ottla backup list", "ottla backup list --bucket s3://backups/prod --points"]),
+    ("ottla backup verify", &["ottla backup verify", "ottla backup verify --at 2026-03-01T14:30:00Z"]),
+    (
+        "ottla backup restore-topic",
+        &[
+            "ottla backup restore-topic orders",
+            "ottla backup restore-topic orders --at 2026-03-01T14:30:00Z --as orders-old",
+        ],
+    ),
+    ("ottla backup delete", &["ottla backup delete 20260301T143000000Z-5f0c21aa --execute"]),
     ("ottla convert strimzi", &["ottla convert strimzi kafka.yaml node-pools.yaml > values.yaml"]),
     ("ottla healthcheck", &["ottla healthcheck", "ottla healthcheck -b kafka:9092"]),
     ("ottla completion", &["ottla completion bash > ~/.local/share/bash-completion/completions/ottla"]),

@@ -23,6 +23,7 @@ macro_rules! eprint {
 mod acl;
 mod admin;
 mod arguments;
+mod backup;
 mod cert;
 mod clock;
 mod cluster;
@@ -143,6 +144,8 @@ async fn connect_and_dispatch(subcommand: &NativeCommand, target: &Target, prope
         NativeCommand::Doctor(args) => return doctor::run(target, args).await,
         // Benchmarks open their own connections.
         NativeCommand::Perf(subcommand) => return perf::run(target, subcommand).await,
+        // Some backup commands need only the bucket.
+        NativeCommand::Backup(subcommand) => return backup::run(target, subcommand).await,
         _ => target.connect(CLIENT_ID).await?,
     };
     let command = dispatch(subcommand, &cluster, target, properties);
@@ -196,6 +199,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         NativeCommand::Balance(args) => reassignment::balance::run(cluster, args).await,
         NativeCommand::RemoveNodes(args) => reassignment::remove_nodes::run(cluster, args).await,
         NativeCommand::Doctor(_)
+        | NativeCommand::Backup(_)
         | NativeCommand::Perf(_)
         | NativeCommand::Log(_)
         | NativeCommand::Cert(_)

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod acked_record_checks;
+mod backup;
 mod balance;
 mod bootstrap;
 mod bootstrap_controller;

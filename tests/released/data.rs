@@ -3,6 +3,7 @@
 //! `samples/VERSION` holds that release's data directories, one stopped and one killed, each with a listing of what
 //! clients must find in it. `sample.rs` creates them, and `three_nodes.rs` creates and checks the cluster samples.
 
+mod backup;
 mod coordinator_state;
 mod finalization;
 mod groups;

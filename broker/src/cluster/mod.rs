@@ -32,7 +32,7 @@ use client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::EnvelopeResponse;
 use raft::{Quorum, QuorumChange};
-use state::cluster::{AclBinding, ApiError, BrokerIncarnation, Command, CommandResult, Image};
+use state::cluster::{AclBinding, ApiError, BackupChange, BrokerIncarnation, Command, CommandResult, Image};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, warn};
@@ -225,6 +225,22 @@ impl Cluster {
         let result = self.quorum.propose(command).await.map_err(|error| propose_error_code(&error))?;
         self.apply_latest_image().await;
         Ok(result)
+    }
+
+    /// Changes the state of the backup.
+    ///
+    /// # Errors
+    /// If the change is rejected, or the quorum is unavailable.
+    pub(crate) async fn change_backup(self: &Arc<Self>, change: BackupChange) -> Result<(), ApiError> {
+        Box::pin(self.propose_single(Command::ChangeBackup(change))).await
+    }
+
+    /// Applies every metadata change that was committed before this call, by committing a command without effect.
+    ///
+    /// # Errors
+    /// If the quorum is unavailable.
+    pub(crate) async fn refresh_metadata(self: &Arc<Self>) -> Result<(), ApiError> {
+        Box::pin(self.propose_single(Command::RaiseMetadataVersion(self.image().metadata_version()))).await
     }
 
     /// Allocates an unused producer id.

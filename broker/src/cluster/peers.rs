@@ -39,6 +39,8 @@ pub(crate) enum LatencyClass {
     AwaitsCommit,
     /// Writes to dead-letter topics. One that stalls must not delay the coordinators' commits.
     DeadLetters,
+    /// The steps of a restore point, which may wait for the bucket.
+    Backup,
     /// Forwarded client requests of any kind.
     Forwarded,
 }

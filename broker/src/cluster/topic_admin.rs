@@ -15,7 +15,7 @@ use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_c
 use super::{Cluster, new_id};
 use crate::config::{
     BrokerConfig, BrokerConfigChange, InitialTopic, StateTopicConfig, no_effect_changes, validate_group_configs,
-    validate_topic_configs,
+    validate_tiering_change, validate_topic_configs,
 };
 use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
@@ -201,6 +201,7 @@ impl Cluster {
         match &alteration.resource {
             ConfigResource::Topic(name) => {
                 validate_topic_configs(&self.config(), &new_configs)?;
+                validate_tiering_change(&image, name, &new_configs)?;
                 check_schemas_cleanup_policy(name, &new_configs)?;
             }
             resource @ (ConfigResource::Broker(_) | ConfigResource::DefaultBroker) => {

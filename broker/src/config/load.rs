@@ -328,6 +328,9 @@ impl Loader {
             {
                 self.problems.push(unresolved_placeholder_error(name, &setting))
             }
+            Err(problem) if key.is_lenient => {
+                self.warnings.push(format!("{}: {problem}; it is ignored", setting.origin))
+            }
             Err(problem) => self.problems.push(format!("{}: {problem}", setting.origin)),
             Ok(value) => {
                 if let Some(reason) = key.default_only

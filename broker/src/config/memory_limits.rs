@@ -60,6 +60,18 @@ pub(crate) struct Limits {
     pub(crate) shares: MemoryShares,
 }
 
+impl Limits {
+    /// The budget for each kind of transfer with the bucket: uploads, reads from tiered storage, and a restore.
+    pub(crate) fn bucket_transfer_bytes(&self) -> usize {
+        (self.memory_bytes / 8).clamp(2 << 20, 128 << 20) as usize
+    }
+
+    /// How many manifests of the backup are cached.
+    pub(crate) fn cached_manifests(&self) -> usize {
+        (self.memory_bytes >> 20).min(1024) as usize
+    }
+}
+
 /// The budgets that have no setting of their own. See `memory::BudgetSizes` for what each covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MemoryShares {

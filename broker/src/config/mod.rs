@@ -27,6 +27,7 @@ pub(crate) use dynamic::describe::{
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
 pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings};
 pub(crate) use dynamic::streams_group::streams_settings;
+pub(crate) use dynamic::tiered_topic::validate_tiering_change;
 pub(crate) use dynamic::validate::{
     BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
 };
@@ -36,6 +37,7 @@ pub(crate) use keys::unsupported::harmless_keys as harmless_key_names;
 pub use load::{ConfigError, ConfigInput};
 pub(crate) use memory_limits::Limits;
 pub(crate) use node_identity::ClusterLayout;
+pub(crate) use resolved::backup_config::BackupConfig;
 pub(crate) use resolved::broker_config::BrokerConfig;
 pub(crate) use resolved::connect_clusters::ConnectClusters;
 pub(crate) use resolved::log_dirs::absolute as absolute_dir;

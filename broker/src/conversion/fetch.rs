@@ -4,17 +4,18 @@
 //! message, so the consumer had to retry with a larger size or fail. Ottla sends that message whole, which every
 //! client can read.
 
+use std::ops::Range;
 use std::sync::Arc;
+use std::task::Poll;
 
 use protocol::ErrorCode;
 use protocol::records::legacy::{DownConversion, DownError, MessageFormat, down_convert};
 use protocol::records::{BatchError, CodecError};
-use storage::ReadError;
+use protocol::wire::Records;
 use tracing::warn;
 
 use super::Conversions;
-use crate::error::read_error_code;
-use crate::partition::{FetchTarget, LogSlice, Partition, PartitionRead, TrafficMetric};
+use crate::partition::{FetchTarget, LogSlice, Partition, PartitionRead, TieredRead, TrafficMetric};
 
 /// The first version with a response size limit, which a single first message may exceed (KIP-74).
 const FIRST_LIMITED_VERSION: i16 = 3;
@@ -79,7 +80,7 @@ fn empty_read(target: &FetchTarget, resolved: PartitionRead) -> PartitionRead {
         // Read zero bytes only to check the offset again: it may have gone out of range since the first check.
         Some(partition) => {
             let read = partition.read_log(|log| log.read(target.fetch_offset, 0, target.fetch_offset, false));
-            let read = read.map_err(|error| fetch_error_code(&partition, &error));
+            let read = read.map_err(|error| partition.on_read_error(target.fetch_offset, &error));
             partition_read(partition, read.map(|_| bytes::Bytes::new()))
         }
         None => resolved,
@@ -119,7 +120,7 @@ impl DownConverter {
     fn read_partition(
         &self,
         target: &FetchTarget,
-        partition: &Partition,
+        partition: &Arc<Partition>,
         remaining_budget: usize,
         at_least_one: bool,
     ) -> Result<Vec<u8>, ErrorCode> {
@@ -136,11 +137,9 @@ impl DownConverter {
             let remaining_bytes = conversion.max_bytes.saturating_sub(set.len());
             // Read a batch even if it exceeds the remaining space, because its first messages may still fit.
             let at_least_one_batch = remaining_bytes > 0 || (at_least_one && set.is_empty());
-            let read = partition.read_log(|log| log.read(offset, remaining_bytes, high_watermark, at_least_one_batch));
-            let chunks = match read {
-                Ok(read) => read.records,
+            let chunks = match read_batches(partition, offset..high_watermark, remaining_bytes, at_least_one_batch) {
                 Err(_) if !set.is_empty() => break,
-                Err(error) => return Err(fetch_error_code(partition, &error)),
+                chunks => chunks?,
             };
             let previous_offset = offset;
             for chunk in chunks.chunks() {
@@ -163,11 +162,26 @@ impl DownConverter {
     }
 }
 
-fn fetch_error_code(partition: &Partition, error: &ReadError) -> ErrorCode {
-    match error {
-        ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-        error => read_error_code(partition, error),
+/// Returns no batches while they are being downloaded from tiered storage.
+fn read_batches(
+    partition: &Arc<Partition>,
+    offsets: Range<i64>,
+    max_bytes: usize,
+    at_least_one: bool,
+) -> Result<Records, ErrorCode> {
+    let Range { start: offset, end: upper_bound } = offsets;
+    if partition.needs_tiered_read(offset) {
+        let read = partition.poll_tiered(TieredRead {
+            offset,
+            upper_bound,
+            max_bytes,
+            at_least_one,
+            read_committed: false,
+        })?;
+        return Ok(if let Poll::Ready(slice) = read { slice.records } else { Records::EMPTY });
     }
+    let read = partition.read_log(|log| log.read(offset, max_bytes, upper_bound, at_least_one));
+    read.map(|read| read.records).map_err(|error| partition.on_read_error(offset, &error))
 }
 
 fn down_conversion_error_code(partition: &Partition, error: &DownError) -> ErrorCode {

@@ -113,6 +113,20 @@ impl<M: Machine> Coordinators<M> {
         responses
     }
 
+    /// Like [`Coordinators::submit_to_all`], but fails if a partition that this broker leads is unavailable.
+    pub(super) async fn submit_to_every(
+        &self,
+        request: impl Fn() -> M::Request,
+    ) -> Result<Vec<CoordinatorResponseFuture<M::Response>>, ErrorCode> {
+        let (Some(topic), mut responses) = (self.existing_topic(), Vec::new()) else { return Ok(Vec::new()) };
+        for (index, state) in (0..).zip(&topic.partitions) {
+            if state.leader == self.cluster.node_id() && self.led_partition(&topic, index)?.log_end_offset() > 0 {
+                responses.push(self.for_partition(&topic, index)?.submit(request()).await);
+            }
+        }
+        Ok(responses)
+    }
+
     /// Stops coordinators whose leader epoch has ended and starts those with a non-empty log. The metadata `image` must
     /// already be visible to requests. Returns false if the caller must retry, because this broker is a leader in
     /// `image` but has no leadership lease from the controller yet.

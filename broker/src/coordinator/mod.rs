@@ -4,6 +4,7 @@
 //! coordinators as leadership changes. The rest of the broker uses `group.rs`, `share.rs` and
 //! `transaction.rs`.
 
+mod commit_pause;
 mod coordinators;
 mod group;
 mod handle;
@@ -24,6 +25,7 @@ mod verification;
 #[cfg(test)]
 mod verification_tests;
 
+pub(crate) use commit_pause::CommitPause;
 pub(crate) use coordinators::expect_response;
 pub(crate) use group::{GROUP_LOAD_TIMES, GroupCoordinators};
 pub(crate) use handle::{CoordinatorResponseFuture, TransactionalRequest};

@@ -13,7 +13,7 @@ use state::transaction::{
     TransactionResponse, TransactionVersion,
 };
 use storage::TxnMarker;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, RwLock};
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
@@ -52,7 +52,9 @@ impl RecordCodec<TransactionRecord> for TransactionRecordCodec {
 pub(crate) struct TransactionCoordinators {
     pub(super) cluster: Arc<Cluster>,
     pub(super) groups: Arc<GroupCoordinators>,
-    coordinators: Coordinators<TransactionCoordinator>,
+    pub(super) coordinators: Coordinators<TransactionCoordinator>,
+    /// Held shared by each commit, and exclusively while a restore point is taken.
+    pub(super) commit_gate: Arc<RwLock<()>>,
     /// Notified when a transaction's markers have been written.
     completed: Notify,
 }
@@ -68,7 +70,13 @@ impl TransactionCoordinators {
             let weak_self = weak_self.clone();
             let start = move |cluster: &Cluster, leadership| start(cluster, leadership, clock, weak_self.clone());
             let coordinators = Coordinators::new(Arc::clone(&cluster), TRANSACTIONS_TOPIC, start);
-            TransactionCoordinators { cluster, groups, coordinators, completed: Notify::new() }
+            TransactionCoordinators {
+                cluster,
+                groups,
+                coordinators,
+                commit_gate: Arc::default(),
+                completed: Notify::new(),
+            }
         })
     }
 

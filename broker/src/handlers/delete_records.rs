@@ -11,6 +11,7 @@ use state::acl::{Operation, Resource};
 use tokio::time::{Instant, timeout_at};
 use tracing::error;
 
+use crate::backup::delete_tiered_records;
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
 use crate::error::storage_error_code;
@@ -56,7 +57,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
         let result = &mut topics[topic].partitions[index];
         let deleted = partition.await_low_watermark(start, || live_followers(&context, &partition));
         match timeout_at(deadline, deleted).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
-            Ok(low_watermark) => result.low_watermark = low_watermark,
+            Ok(low_watermark) => result.low_watermark = low_watermark.min(partition.log_start_offset()),
             Err(code) => (result.error_code, result.low_watermark) = (code, -1),
         }
     }
@@ -109,10 +110,12 @@ async fn delete(
     if offset < 0 || offset > high_watermark {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
+    delete_tiered_records(context.broker.cluster(), &partition, offset).await?;
     let target = Arc::clone(&partition);
     let result = disk_pool::run(WriterClass::Administrators, move || target.delete_records(offset)).await;
     match result {
-        Ok(Ok(start)) => Ok((partition, start)),
+        // The local log of a tiered partition may start later than the partition.
+        Ok(Ok(local_start)) => Ok((Arc::clone(&partition), local_start.min(partition.log_start_offset()))),
         Ok(Err(error)) => Err(storage_error_code(&partition, "delete records", &error)),
         Err(_) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
     }

@@ -35,6 +35,7 @@ pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerO
             })
         };
         let transactions = context.broker.transactions();
+        let _permit = if request.committed { Some(transactions.commit_permit().await) } else { None };
         let result = transactions.send_with_producer_id(&request.transactional_id, end).await;
         response(expect_response!(result, TransactionResponse::EndTxn).unwrap_or_else(ProducerResponse::failed))
     })

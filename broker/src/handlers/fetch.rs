@@ -190,7 +190,8 @@ impl ConsumerFetch {
         if !try_read_cached(&self.plan.targets, &mut reads, self.limits(), IMMEDIATE_MAX_BYTES) {
             return None;
         }
-        let can_respond = readable_bytes(&reads) >= self.min_bytes || self.must_respond_now(&reads, None);
+        let can_respond =
+            readable_bytes(&reads) >= self.min_bytes && !awaits_download(&reads) || self.must_respond_now(&reads, None);
         let fetches = &self.context.broker.memory().fetches;
         let is_ready = can_respond && (held_bytes(&reads) <= UNCHARGED_BYTES || charge_until_sent(&mut reads, fetches));
         is_ready.then(|| self.response(reads))
@@ -208,7 +209,13 @@ impl ConsumerFetch {
             }
             let (reads, bytes) = self.read(resolved).await;
             let respond_now = self.must_respond_now(&reads, initially_absent.as_deref());
-            if bytes >= self.min_bytes || respond_now || Instant::now() >= deadline {
+            let is_downloading = awaits_download(&reads) && self.context.may_wait;
+            let deadline = if is_downloading {
+                deadline.max(started + self.context.broker.config().backup.fetch_max_wait)
+            } else {
+                deadline
+            };
+            if bytes >= self.min_bytes && !is_downloading || respond_now || Instant::now() >= deadline {
                 return self.response(reads);
             }
             initially_absent.get_or_insert_with(|| reads.iter().map(PartitionRead::is_absent).collect());
@@ -433,6 +440,11 @@ fn add_current_leader(
 /// The bytes that count towards `min_bytes`.
 fn readable_bytes(reads: &[PartitionRead]) -> usize {
     reads.iter().map(|reads| reads.slice.readable_bytes).sum()
+}
+
+/// Whether the response would be empty only because tiered storage has not answered yet.
+fn awaits_download(reads: &[PartitionRead]) -> bool {
+    reads.iter().any(|read| read.slice.is_downloading) && readable_bytes(reads) == 0
 }
 
 fn aborted_transaction(aborted: &storage::AbortedTransaction) -> AbortedTransaction {

@@ -2,19 +2,20 @@
 //!
 //! v0 returns segment base offsets, and v1 one offset with its timestamp. v2 adds `read_committed` (KIP-98), v4 leader
 //! epochs (KIP-320), v5 OFFSET_NOT_AVAILABLE (KIP-207), v7 the maximum timestamp (KIP-734), v8 the local log start
-//! (KIP-405), and v10 a timeout. The latest tiered offset (v9) and earliest pending upload (v11) are always unknown,
-//! because there is no tiered storage.
+//! (KIP-405), v9 the latest tiered offset (KIP-1005), v10 a timeout for tiered storage (KIP-1075), and v11 the earliest
+//! pending upload (KIP-1023).
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use protocol::ErrorCode;
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::*;
 use state::acl::{Operation, Resource};
+use tokio::time::{Instant, timeout_at};
 
 use crate::context::Context;
-use crate::error::read_error_code;
 use crate::partition::Partition;
 
 const READ_COMMITTED: i8 = 1;
@@ -62,6 +63,8 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
     // Followers send ListOffsets to find the start and end of the leader's logs. They need `ClusterAction` instead of
     // `Describe` on each topic.
     let is_follower = request.replica_id > CONSUMER_REPLICA_ID && context.has_cluster_action();
+    let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+    let tiered_deadline = Instant::now() + timeout.unwrap_or(context.broker.config().backup.list_offsets_timeout);
     for topic in request.topics {
         let permitted = match is_follower {
             true => Ok(()),
@@ -77,7 +80,7 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
             partitions.push(match permitted {
                 Err(code) => error_result(requested.partition_index, code),
                 Ok(()) if is_duplicate => error_result(requested.partition_index, ErrorCode::INVALID_REQUEST),
-                Ok(()) => partition_response(&context, &topic.name, requested, isolation).await,
+                Ok(()) => partition_response(&context, &topic.name, requested, isolation, tiered_deadline).await,
             });
         }
         topics.push(ListOffsetsTopicResponse { name: topic.name, partitions });
@@ -94,6 +97,7 @@ async fn partition_response(
     topic: &str,
     requested: &ListOffsetsPartition,
     isolation: Isolation,
+    tiered_deadline: Instant,
 ) -> ListOffsetsPartitionResponse {
     let index = requested.partition_index;
     if !is_supported_timestamp(context.version, requested.timestamp) {
@@ -121,7 +125,12 @@ async fn partition_response(
             ..Default::default()
         };
     }
-    match find(&partition, requested.timestamp, isolation).await {
+    let lookup = find(&partition, requested.timestamp, isolation);
+    let found = match partition.tier() {
+        Some(_) => timeout_at(tiered_deadline, lookup).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)),
+        None => lookup.await,
+    };
+    match found {
         Ok(found) => ListOffsetsPartitionResponse {
             partition_index: index,
             offset: found.offset,
@@ -156,9 +165,16 @@ async fn find(
     let at = |offset| TimestampAndOffset { offset, timestamp: -1, leader_epoch: partition.epoch_for_offset(offset) };
     match timestamp {
         LATEST => Ok(TimestampAndOffset { leader_epoch: partition.latest_epoch(), ..at(end) }),
-        EARLIEST | EARLIEST_LOCAL => Ok(at(partition.log_start_offset())),
+        EARLIEST => Ok(at(partition.log_start_offset())),
+        EARLIEST_LOCAL => Ok(at(partition.log().log_start_offset().max(partition.log_start_offset()))),
         MAX_TIMESTAMP => find_by_timestamp(partition, None, end).await,
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOT_FOUND),
+        LATEST_TIERED => Ok(partition.tier().filter(|tier| tier.manifest.is_some()).map_or(NOT_FOUND, |tier| {
+            TimestampAndOffset { leader_epoch: tier.last_epoch.unwrap_or(-1), ..at(tier.end_offset - 1) }
+        })),
+        EARLIEST_PENDING_UPLOAD if !partition.is_tiering_enabled() => Ok(NOT_FOUND),
+        EARLIEST_PENDING_UPLOAD => {
+            Ok(at(partition.tier().map_or(partition.log_start_offset(), |tier| tier.end_offset)))
+        }
         target_timestamp => find_by_timestamp(partition, Some(target_timestamp), end).await,
     }
 }
@@ -181,10 +197,7 @@ async fn find_by_timestamp(
     target_timestamp: Option<i64>,
     end: i64,
 ) -> Result<TimestampAndOffset, ErrorCode> {
-    let found = Arc::clone(partition)
-        .find_by_timestamp(target_timestamp)
-        .await
-        .map_err(|error| read_error_code(partition, &error))?;
+    let found = Arc::clone(partition).find_by_timestamp(target_timestamp).await?;
     Ok(found.filter(|(offset, _)| *offset < end).map_or(NOT_FOUND, |(offset, timestamp)| TimestampAndOffset {
         offset,
         timestamp,

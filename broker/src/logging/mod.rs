@@ -152,7 +152,11 @@ impl Levels {
 
     fn targets(&self) -> Targets {
         let explicit = LOGGERS.iter().filter_map(|(name, target)| Some((*target, *self.explicit.get(name)?)));
-        Targets::new().with_default(self.root).with_targets(explicit)
+        // object_store logs each refresh of a credential at INFO.
+        Targets::new()
+            .with_default(self.root)
+            .with_target("object_store", self.root.min(LevelFilter::WARN))
+            .with_targets(explicit)
     }
 }
 

@@ -9,6 +9,7 @@
 //! cluster-wide values by the active controller. A broker isolated by a network partition reports no leadership,
 //! even if its stale metadata says otherwise.
 
+mod backup;
 mod client_telemetry;
 mod elections;
 mod exposition;
@@ -106,6 +107,7 @@ fn write(
             kafka_exporter::write_groups(&view, out);
             transactions::write(transactions, out);
             share_groups::write(&view, out);
+            backup::write(&view, out);
             ottla::write(&view, out);
             client_telemetry::write(&view, out);
         }

@@ -22,6 +22,7 @@ impl Partitions {
         let mut last_applied = lock(&self.last_applied);
         self.shared.replication_queues.set_lag_max_ms(config.replica_lag_time_max_ms);
         self.image.store(Arc::clone(&image));
+        self.remote().inspect(|remote| remote.configure(&config.backup));
         self.config.store(config);
         let any_deleted = self.assign_roles(&image, &mut last_applied);
         self.offline.retain(|(id, index), _| {
@@ -73,6 +74,7 @@ impl Partitions {
                 Change::BrokerChanged(_) => brokers_changed = true,
             }
         }
+        any_deleted |= self.apply_backup_changes(&before, image);
         if configs_changed {
             self.configure_all(image);
         }
@@ -87,6 +89,21 @@ impl Partitions {
         }
         self.shared.replication_queues.notify_leaders_changed();
         any_deleted
+    }
+
+    /// Updates what has been uploaded, and assigns roles to the replicas that have been restored. Returns whether any
+    /// partition was deleted.
+    fn apply_backup_changes(&self, before: &Image, image: &Image) -> bool {
+        let changed =
+            image.changed_backups(before).into_iter().filter_map(|id| self.get_open(id.topic_id, id.partition));
+        changed.for_each(|partition| partition.apply_backup_state(image));
+        let restored = before
+            .topic_restores()
+            .map(|(id, _)| *id)
+            .filter(|id| before.is_restoring(*id, self.node_id) && !image.is_restoring(*id, self.node_id));
+        restored
+            .filter_map(|id| image.topic_by_id(id))
+            .fold(false, |any_deleted, topic| self.apply_topic(image, topic) | any_deleted)
     }
 
     fn configure_all(&self, image: &Image) {
@@ -127,6 +144,10 @@ impl Partitions {
     /// Applies the image's leader, epoch and ISR to a partition.
     pub(super) fn assign_role(&self, image: &Image, topic: &Topic, partition: &Arc<Partition>) {
         let (_, index) = partition.key();
+        partition.apply_backup_state(image);
+        if image.is_restoring(topic.id, self.node_id) {
+            return;
+        }
         let Some(state) = topic.partition(index).filter(|_| self.has_this_incarnation(image)) else { return };
         if let Err(error) = partition.apply_state(image, topic, state) {
             error!(%partition, %error, "failed to become leader: cannot start the leader epoch; check the disk");

@@ -115,7 +115,7 @@ impl CleanerState {
         throttle: &IoThrottle<'_>,
     ) -> Result<bool, StorageError> {
         let started = Instant::now();
-        let Some(stats) = partition.log().compact(wall_ms(), map_bytes, throttle)? else { return Ok(false) };
+        let Some(stats) = partition.compact(map_bytes, throttle)? else { return Ok(false) };
         let (keys, before_bytes, after_bytes) = (stats.keys, stats.before_bytes, stats.after_bytes);
         let ms = started.elapsed().as_millis() as u64;
         CLEANER_STATS.passes.add(1);

@@ -58,6 +58,15 @@ impl DiskSpace {
         })
     }
 
+    /// How much tiered topics may grow before they must evict segments; negative if they must now. Eviction starts well
+    /// before space is scarce, which leaves time for uploads. Queries the file system.
+    pub(super) fn tiered_headroom_bytes(&self) -> i64 {
+        volume(&self.path).map_or(i64::MAX, |volume| {
+            let kept_free_bytes = 2 * (volume.total_bytes / SCARCE_DIVISOR).min(SCARCE_BYTES);
+            (volume.available_bytes.cast_signed() - kept_free_bytes.cast_signed()).saturating_sub(self.reserve_bytes)
+        })
+    }
+
     /// Whether less than `margin_bytes` is free beyond the reserve. Queries the file system.
     pub(crate) fn is_near_reserve(&self, margin_bytes: u64) -> bool {
         volume(&self.path).is_some_and(|volume| volume.available_bytes < self.reserve().0.saturating_add(margin_bytes))

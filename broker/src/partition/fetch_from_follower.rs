@@ -23,7 +23,7 @@ impl Partitions {
         };
         let partition = self.replica(topic, index)?;
         let is_in_sync_follower = || {
-            let state = topic.partition(index);
+            let state = topic.partition(index).filter(|_| !image.is_restoring(topic.id, self.node_id));
             state.is_some_and(|state| state.leader != NO_LEADER && state.isr.contains(&self.node_id))
         };
         if partition.is_leader() || is_in_sync_follower() {

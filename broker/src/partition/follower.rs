@@ -32,7 +32,7 @@ pub(crate) struct FetchedPartition {
     pub(crate) partition: Arc<Partition>,
     pub(crate) position: FetchPosition,
     pub(crate) response: LeaderResponse,
-    /// Whole batches, in order.
+    /// Whole batches, in order. If the log is to start at the end of tiered storage, the producer snapshot there.
     pub(crate) batches: Bytes,
     /// `None` until the response has been applied.
     pub(crate) result: Option<Result<(), AppendError>>,
@@ -164,6 +164,10 @@ impl Partition {
                 );
                 self.log().truncate_to(offset)?;
             }
+            FollowerStep::ResetTo(offset) if !batches.is_empty() => {
+                info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage");
+                self.log().reset_with_producers(offset, &batches)?;
+            }
             FollowerStep::ResetTo(offset) => {
                 info!(
                     partition = %self, offset, end = log.end,
@@ -177,7 +181,7 @@ impl Partition {
 
     /// Saves the records from `offset` onward to a separate file, before committed records are truncated after an
     /// unclean election. A failure is only logged, because a full disk must not keep the replica out of the ISR.
-    fn save_committed_tail(&self, offset: i64) {
+    pub(super) fn save_committed_tail(&self, offset: i64) {
         let high_watermark = self.high_watermark();
         match self.log().copy_tail(offset) {
             Ok(copy) => {

@@ -88,7 +88,7 @@ async fn total_retention_due(dir: &LocalDir, earliest: Instant) {
 
 fn apply_retention(partitions: &Partitions, dir: &LocalDir, now_ms: i64) {
     for partition in partitions.all_in(dir) {
-        match partition.log().apply_retention(now_ms) {
+        match partition.apply_retention(now_ms) {
             // `Closed` means that the log was deleted or moved in the meantime.
             Ok(_) | Err(StorageError::Closed) => {}
             Err(error) => error!(%partition, %error, "retention failed to delete old segments"),

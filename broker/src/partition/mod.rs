@@ -2,6 +2,7 @@
 
 mod append;
 mod apply_metadata;
+mod backup_state;
 mod change_feed;
 mod checkpoints;
 mod cleaner;
@@ -32,10 +33,12 @@ mod repair_state;
 mod replication_queues;
 #[cfg(test)]
 mod replication_tests;
+mod restored_log;
 mod role;
 mod scrubber;
 #[cfg(test)]
 mod tests;
+mod tiered_read;
 mod total_retention;
 mod traffic;
 mod transactions;
@@ -44,15 +47,17 @@ mod waiters;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use protocol::{ErrorCode, Uuid};
 use storage::{PartitionLog, StorageError};
 use tokio::sync::oneshot;
 
 use crate::config::{SchemaValidation, TopicConfig};
+use crate::remote::RemoteStorage;
 
 pub(crate) use append::{AppendJob, ResponseIndex, append_batches, try_append_inline};
+pub(crate) use backup_state::CompactionPause;
 pub(crate) use change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use checkpoints::run_checkpointer;
 pub(crate) use cleaner::{CLEANER_STATS, Cleaner};
@@ -72,6 +77,7 @@ pub(crate) use registry::Partitions;
 pub(crate) use repair_state::RepairStage;
 pub(crate) use replication_queues::{IsrProposal, ReplicationQueues};
 pub(crate) use scrubber::{SCRUB_STATS, run_scrubber};
+pub(crate) use tiered_read::TieredRead;
 pub(crate) use total_retention::TotalRetention;
 pub(crate) use traffic::{ALL_TRAFFIC, TRAFFIC_METRIC_COUNT, Traffic, TrafficMetric};
 pub(crate) use transactions::{append_markers, begin_verifications};
@@ -92,12 +98,14 @@ pub(crate) struct SharedState {
     /// replicated partitions accept only acks=all writes.
     is_image_stale: AtomicBool,
     suspects: scrubber::SuspectOffsets,
+    /// Set at startup if there is an `ottla.bucket`.
+    remote: OnceLock<Arc<RemoteStorage>>,
 }
 
 impl SharedState {
     pub(crate) fn new(replication_queues: ReplicationQueues) -> SharedState {
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
-        SharedState { replication_queues, stall, is_image_stale, suspects: Default::default() }
+        SharedState { replication_queues, stall, is_image_stale, suspects: Default::default(), remote: OnceLock::new() }
     }
 }
 
@@ -117,6 +125,7 @@ pub(crate) struct Partition {
     leader_high_watermark: AtomicI64,
     role: Mutex<Role>,
     locations: LogLocations,
+    backup: backup_state::BackupState,
     shared: Arc<SharedState>,
     /// `ottla.durability`: whether acks=all waits for the disk.
     fsync: AtomicBool,
@@ -158,6 +167,7 @@ impl Partition {
             leader_high_watermark: AtomicI64::new(0),
             role: Mutex::new(Role::Unassigned),
             locations: LogLocations::new(log, dir),
+            backup: backup_state::BackupState::new(),
             shared,
             fsync: AtomicBool::new(true),
             flush_messages: AtomicI64::new(i64::MAX),
@@ -225,8 +235,9 @@ impl Partition {
         self.leader_epoch.load(Ordering::Acquire)
     }
 
+    /// The first offset that consumers may read. In a tiered partition, the local log may start later.
     pub(crate) fn log_start_offset(&self) -> i64 {
-        self.log().log_start_offset()
+        self.backup.tiered_start_offset().unwrap_or_else(|| self.log().log_start_offset())
     }
 
     pub(crate) fn log_end_offset(&self) -> i64 {
@@ -343,6 +354,7 @@ impl Partition {
         self.flush_immediately.store(immediately, Ordering::Release);
         let is_validated = config.schema_validation != SchemaValidation::default();
         self.needs_schema_check.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
+        self.backup.set_local_retention(config.local_retention);
         self.log().set_config(config.log_config());
     }
 

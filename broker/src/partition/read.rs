@@ -1,6 +1,7 @@
 //! The read path for fetches and offset lookups.
 
 use std::sync::Arc;
+use std::task::Poll;
 
 use protocol::records::Codec;
 use protocol::wire::{Records, SHARED_MIN_BYTES};
@@ -9,6 +10,7 @@ use storage::{AbortedTransaction, PartitionLog, ReadError, StorageError};
 use tokio::sync::Semaphore;
 
 use super::Partition;
+use super::TieredRead;
 use crate::clock::wall_ms;
 use crate::memory::{ByteBudget, BytePermit};
 
@@ -62,6 +64,8 @@ pub(crate) struct LogSlice {
     pub(crate) aborted: Vec<AbortedTransaction>,
     /// If the fetcher's log has diverged, the last common epoch and its end offset.
     pub(crate) diverging_epoch: Option<(i32, i64)>,
+    /// Whether the records are being downloaded from tiered storage.
+    pub(crate) is_downloading: bool,
 }
 
 impl LogSlice {
@@ -75,6 +79,7 @@ impl LogSlice {
         log_start_offset: -1,
         aborted: Vec::new(),
         diverging_epoch: None,
+        is_downloading: false,
     };
 
     /// The size of the records in bytes.
@@ -216,7 +221,7 @@ fn read_each(
 /// Returns `None` if `cached_only` is set and the read could block.
 fn read_partition(
     target: &FetchTarget,
-    partition: &Partition,
+    partition: &Arc<Partition>,
     left_bytes: usize,
     at_least_one: bool,
     limits: ReadLimits,
@@ -246,6 +251,16 @@ fn read_partition(
     if !limits.allow_zstd && matches!(partition.log().config().compression, Some((Codec::Zstd, _))) {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
     }
+    let is_tiered = || !limits.is_follower && partition.needs_tiered_read(offset);
+    if is_tiered() {
+        let read = TieredRead { offset, upper_bound, max_bytes, at_least_one, read_committed: limits.read_committed };
+        return Ok(Some(match partition.poll_tiered(read)? {
+            Poll::Ready(LogSlice { records, held_bytes, readable_bytes, aborted, .. }) => {
+                LogSlice { records, held_bytes, readable_bytes, aborted, ..slice }
+            }
+            Poll::Pending => LogSlice { is_downloading: true, ..slice },
+        }));
+    }
     let read = if cached_only {
         let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
         let Some(read) = partition.read_log(|log| read(log, offset, max_bytes, upper_bound, at_least_one)) else {
@@ -262,6 +277,10 @@ fn read_partition(
             }
         })
     };
+    if read.is_err() && is_tiered() {
+        // The segment was evicted during the read.
+        return read_partition(target, partition, left_bytes, at_least_one, limits, cached_only);
+    }
     let (read, aborted) = read.map_err(|error| partition.on_read_error(offset, &error))?;
     slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
     (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
@@ -323,9 +342,8 @@ impl Partition {
         }
     }
 
-    /// Returns the offset and timestamp of the first record at or after `timestamp`. Without `timestamp`, finds the record
-    /// with the largest timestamp.
-    pub(crate) async fn find_by_timestamp(
+    /// The part of [`Partition::find_by_timestamp`] that searches the local log.
+    pub(super) async fn find_local_by_timestamp(
         self: Arc<Self>,
         timestamp: Option<i64>,
     ) -> Result<Option<(i64, i64)>, ReadError> {

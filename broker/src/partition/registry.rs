@@ -24,6 +24,7 @@ use super::{LocalDir, Partition, PartitionKey, ReplicationQueues, SharedState};
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::mutex::lock;
+use crate::remote::RemoteStorage;
 
 /// Threads that open logs at startup. Each holds a file block in memory and waits for the disk, so a few suffice.
 const OPENING_THREADS: usize = 4;
@@ -286,6 +287,16 @@ impl Partitions {
     pub(crate) fn topic_config(&self, name: &str) -> TopicConfig {
         let image = self.image.load();
         self.config.load().topic_config(image.topic_configs(name))
+    }
+
+    /// Makes `ottla.bucket` available. Must precede the opening of logs.
+    pub(crate) fn set_remote(&self, remote: Arc<RemoteStorage>) {
+        self.shared.remote.get_or_init(|| remote).configure(&self.config().backup);
+    }
+
+    /// `None` without `ottla.bucket`.
+    pub(crate) fn remote(&self) -> Option<&Arc<RemoteStorage>> {
+        self.shared.remote.get()
     }
 
     /// The clock for leases and all other partition timing.

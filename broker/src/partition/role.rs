@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, Weak};
 
 use protocol::ErrorCode;
-use state::cluster::{Image, IsrChange, NO_LEADER, PartitionState, Topic};
+use state::cluster::{Image, IsrChange, NO_LEADER, PartitionBackup, PartitionState, Topic};
 use state::replica::{
     Assignment, EpochEnd, FetchDecision, FollowerFetch, LeaderConfig, LogRange, PartitionFollower, PartitionLeader,
     TruncationGuard, check_leader_epoch,
@@ -71,6 +71,9 @@ impl Partition {
             self.update_leader_state(|leader_state, now_ms| leader_state.apply_assignment(now_ms, assignment));
             return Ok(());
         }
+        if !is_same_epoch {
+            self.catch_up_with_tier(state.leader_epoch)?;
+        }
         if is_sole_replica { self.become_sole_leader(state.leader_epoch) } else { self.become_leader(assignment) }
     }
 
@@ -130,7 +133,7 @@ impl Partition {
     }
 
     /// Stops following, if this is a follower. Returns whether the partition had a role.
-    fn stop_fetching(&self) -> bool {
+    pub(super) fn stop_fetching(&self) -> bool {
         // Follower appends hold the role lock, so no append is in progress once the lock is acquired.
         let mut role = lock(&self.role);
         let had_role = !matches!(*role, Role::Unassigned);
@@ -289,6 +292,13 @@ impl Partition {
 
     /// Validates a follower's fetch on arrival and records the follower's position.
     pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
+        // A follower without records, or behind the local log, skips what tiered storage has.
+        let is_moved = |tier: Arc<PartitionBackup>| {
+            fetch.offset < self.log().log_start_offset() || fetch.last_epoch < 0 && fetch.offset < tier.end_offset
+        };
+        if self.tier().is_some_and(is_moved) && self.is_leader() && fetch.leader_epoch == self.leader_epoch() {
+            return FetchDecision::Rejected(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE);
+        }
         let leader_decision = self.update_leader_state(|leader_state, now_ms| {
             if leader_state.leader.is_repeated_fetch(fetch) {
                 // The follower fetches the same offset again, perhaps because it rejected the batch there as corrupt.

@@ -68,7 +68,11 @@ impl Partition {
 
     /// Returns the error code for a failed read at `offset`. Known corruption is not logged again; other failures are
     /// queued for verification.
-    pub(super) fn on_read_error(&self, offset: i64, error: &ReadError) -> ErrorCode {
+    pub(crate) fn on_read_error(&self, offset: i64, error: &ReadError) -> ErrorCode {
+        if matches!(error, ReadError::OutOfRange { .. }) && self.needs_tiered_read(offset) {
+            // The segment was evicted during the read. The client must retry instead of resetting its position.
+            return ErrorCode::KAFKA_STORAGE_ERROR;
+        }
         if matches!(error, ReadError::Storage(StorageError::Corrupt { .. } | StorageError::Io { .. })) {
             if self.log().damage().iter().any(|damage| damage.offsets.contains(&offset)) {
                 return ErrorCode::KAFKA_STORAGE_ERROR;

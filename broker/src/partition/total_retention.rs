@@ -1,5 +1,5 @@
 //! `ottla.log.retention.total.bytes`: a size limit for all logs of a directory. The oldest segments are deleted first,
-//! regardless of their partition.
+//! regardless of their partition. Tiered topics go before all others, because evicting their segments loses nothing.
 //!
 //! Each append decrements a counter of the bytes left under the limit, so segment sizes need to be summed only when
 //! that counter runs out.
@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
 use super::Partition;
+use crate::clock::wall_ms;
 
 use crate::mutex::lock;
 
@@ -70,16 +71,21 @@ impl TotalRetention {
         self.check_requested.notified().await;
     }
 
-    /// Deletes closed segments, oldest first across all logs, until the total is within `limit_bytes`. Does nothing
-    /// without a limit. Linear in the number of segments. Blocks on the disk.
+    /// Deletes closed segments, oldest first across all logs, until the total is within `limit_bytes`. Tiered topics
+    /// also keep part of the volume free. Linear in the number of segments. Blocks on the disk.
     pub(super) fn apply(&self, partitions: &[Arc<Partition>], limit_bytes: Option<u64>) {
-        let Some(limit_bytes) = limit_bytes else {
+        if limit_bytes.is_none() && !partitions.iter().any(|partition| partition.is_tiering_enabled()) {
             self.left_bytes.store(i64::MAX, Ordering::Release);
             return;
-        };
-        let mut total_bytes: u64 = partitions.iter().map(|partition| partition.log().size_bytes()).sum();
+        }
+        let limit_bytes = limit_bytes.unwrap_or(u64::MAX);
+        let (tiered, others): (Vec<_>, Vec<_>) =
+            partitions.iter().cloned().partition(|partition| partition.is_tiering_enabled());
+        // Records that are waiting for their upload never cause other topics to lose theirs.
+        let mut total_bytes = size_bytes(&others);
+        let tiered_left_bytes = self.evict(&tiered, limit_bytes.saturating_sub(total_bytes));
         if total_bytes > limit_bytes {
-            let (segments, freed_bytes) = self.delete_oldest(partitions, total_bytes - limit_bytes);
+            let (segments, freed_bytes) = self.delete_oldest(&others, total_bytes - limit_bytes);
             total_bytes = total_bytes.saturating_sub(freed_bytes);
             if segments > 0 {
                 info!(
@@ -91,7 +97,7 @@ impl TotalRetention {
                 );
             }
         }
-        let left_bytes = limit_bytes.saturating_sub(total_bytes).max(RECHECK_BYTES);
+        let left_bytes = limit_bytes.saturating_sub(total_bytes).min(tiered_left_bytes).max(RECHECK_BYTES);
         self.left_bytes.store(i64::try_from(left_bytes).unwrap_or(i64::MAX), Ordering::Release);
         if total_bytes > limit_bytes && self.limit_exceeded_log.is_due(Instant::now()) {
             warn!(
@@ -104,11 +110,46 @@ impl TotalRetention {
         }
     }
 
+    /// Evicts uploaded segments of tiered partitions until they fit in `limit_bytes` and on the volume. Returns how
+    /// much they may grow.
+    fn evict(&self, tiered: &[Arc<Partition>], limit_bytes: u64) -> u64 {
+        let Some(dir) = tiered.first().map(|partition| partition.dir()) else { return u64::MAX };
+        if dir.space.tiered_headroom_bytes() < 0 && dir.log_dir.next_removal().is_some() {
+            // Free the space of earlier evictions before evicting more. Log maintenance reports a failure.
+            let _ = dir.log_dir.remove_all_deleted();
+        }
+        let total_bytes = size_bytes(tiered);
+        let limit_bytes = limit_bytes.min(total_bytes.saturating_add_signed(dir.space.tiered_headroom_bytes()));
+        let mut active: Vec<_> =
+            tiered.iter().map(|partition| (partition.log().active_segment().1, partition)).collect();
+        active.sort_by_key(|(bytes, _)| *bytes);
+        let mut active_bytes: u64 = active.iter().map(|(bytes, _)| bytes).sum();
+        // Only closed segments can be evicted. Rolling early leaves time for their upload.
+        while active_bytes > limit_bytes / 2
+            && let Some((bytes, partition)) = active.pop().filter(|(bytes, _)| *bytes >= RECHECK_BYTES)
+        {
+            active_bytes -= bytes;
+            if let Err(error) = partition.log().roll_if_not_empty(wall_ms())
+                && self.failure_log.is_due(Instant::now())
+            {
+                error!(%partition, %error, "failed to roll a segment for eviction; check the disk");
+            }
+        }
+        if total_bytes > limit_bytes {
+            self.delete_oldest(tiered, total_bytes - limit_bytes);
+        }
+        limit_bytes.saturating_sub(size_bytes(tiered))
+    }
+
     /// Deletes the oldest segments across `partitions` to free `excess_bytes`. Returns the number and total size of the
     /// deleted segments.
     fn delete_oldest(&self, partitions: &[Arc<Partition>], excess_bytes: u64) -> (usize, u64) {
         let deletable = |partition: &Arc<Partition>| match partition.is_internal() {
             true => Vec::new(),
+            false if partition.is_tiering_enabled() => {
+                let (closed, end_offset) = (partition.log().closed_segments(), partition.evictable_end_offset());
+                closed.into_iter().take_while(|segment| segment.end_offset <= end_offset).collect()
+            }
             false => partition.log().deletable_segments(),
         };
         let mut candidates: Vec<Vec<ClosedSegment>> = partitions.iter().map(deletable).collect();
@@ -145,6 +186,10 @@ impl TotalRetention {
             }
         }
     }
+}
+
+fn size_bytes(partitions: &[Arc<Partition>]) -> u64 {
+    partitions.iter().map(|partition| partition.log().size_bytes()).sum()
 }
 
 /// Returns, for each log, how many of its first segments to delete so that `excess_bytes` are freed in total. The

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use storage::{AbortedTransaction, PartitionLog, ReadBatches, ReadError, ScannedBatch, scan_batches};
 
+use super::TieredRead;
 use super::{LogSlice, Partition};
 
 /// The largest read that is verified on an async worker thread.
@@ -32,6 +33,19 @@ impl Partition {
     /// # Errors
     /// The error code for a consumer.
     pub(crate) async fn read_batches(self: &Arc<Self>, request: VerifiedRead) -> Result<LogSlice, ErrorCode> {
+        if self.needs_tiered_read(request.offsets.start) {
+            let (upper_bound, VerifiedRead { offsets, max_bytes, read_committed }) =
+                (self.upper_bound(&request), request);
+            return self
+                .read_tiered(TieredRead {
+                    offset: offsets.start,
+                    upper_bound,
+                    max_bytes,
+                    at_least_one: true,
+                    read_committed,
+                })
+                .await;
+        }
         if !request.read_committed && self.log().is_in_memory(request.offsets.start) {
             return self.read_blocking(&request, PartitionLog::read);
         }
@@ -48,6 +62,9 @@ impl Partition {
         self: &Arc<Self>,
         request: VerifiedRead,
     ) -> Result<(LogSlice, Vec<ScannedBatch>), ErrorCode> {
+        if self.needs_tiered_read(request.offsets.start) {
+            return scan(self.read_batches(request).await?, true).ok_or(ErrorCode::KAFKA_STORAGE_ERROR);
+        }
         if let Some(found) = self.try_read_to_send(&request) {
             return Ok(found);
         }

@@ -24,6 +24,7 @@ use tracing::{debug, error, info, warn};
 use super::failed_appends::{FailedAppend, Resignations};
 use super::leader_offsets::fetch_log_ranges;
 use super::throttle::{ReplicaThrottle, ReplicationSide};
+use super::tiered_start::fetch_tiered_end;
 use crate::clock::sleep_until_some;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
@@ -329,6 +330,9 @@ impl ReplicaFetcher {
                 match data.error_code {
                     ErrorCode::NONE => received.push(to_fetched_partition(partition, position, data, total_bytes)),
                     ErrorCode::OFFSET_OUT_OF_RANGE => out_of_range.push((partition, position)),
+                    ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
+                        received.push(fetch_tiered_end(&self.cluster, connection, partition, position).await?);
+                    }
                     // Replication throttling does not count as a failure.
                     ErrorCode::THROTTLING_QUOTA_EXCEEDED => {
                         let wait = Duration::from_millis(self.cluster.config().replica_fetch_backoff_ms);

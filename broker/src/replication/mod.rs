@@ -14,6 +14,7 @@ mod preferred_leader;
 mod repair;
 mod replica_reports;
 mod throttle;
+mod tiered_start;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

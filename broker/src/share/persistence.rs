@@ -69,8 +69,7 @@ async fn initial_offset(leader: &ShareLeader, settings: &ShareGroupSettings) -> 
         OffsetReset::Earliest => partition.log_start_offset(),
         OffsetReset::Latest => high_watermark,
         OffsetReset::ByDuration { age_ms } => {
-            let found = Arc::clone(partition).find_by_timestamp(Some(wall_ms().saturating_sub(age_ms).max(0))).await;
-            let found = found.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
+            let found = Arc::clone(partition).find_by_timestamp(Some(wall_ms().saturating_sub(age_ms).max(0))).await?;
             found.map_or(high_watermark, |(offset, _)| offset.min(high_watermark))
         }
     })

@@ -72,6 +72,15 @@ async fn describe_nodes(connection: &Connection) -> Option<RemoveNodesResponse> 
     connection.send_version(&RemoveNodesRequest::default(), 0).await.ok()
 }
 
+/// Reports the state of the backup, if the cluster has one and the user may describe it.
+pub(super) async fn backup(broker: Option<&ConnectedBroker>, check_timeout: Duration) -> Vec<Finding> {
+    let Some(broker) = broker else { return Vec::new() };
+    match timeout(check_timeout, crate::backup::status(&broker.connection)).await {
+        Ok(status) => status.ok().flatten().as_ref().map(health::backup).unwrap_or_default(),
+        Err(_) => vec![Finding::warn("backup", "the request timed out", "check the broker log")],
+    }
+}
+
 /// Checks consumer lag, and warns about groups with a lag of at least `lag_threshold` records.
 pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, check_timeout: Duration) -> Vec<Finding> {
     const CHECK: &str = "groups";

@@ -89,6 +89,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
     check_cluster(connected.first(), &metadata, check_timeout, report).await?;
     report.add_all(node_authentication::check(&connected).await)?;
     report.add_all(upgrade::check(&address, &connected, check_timeout).await)?;
+    report.add_all(health::backup(connected.first(), check_timeout).await)?;
     if connected.len() < metadata.brokers.len() {
         // Stop here: a broker is unreachable, and the remaining checks need every broker, so they would only time out.
         return Ok(());

@@ -3,6 +3,7 @@
 //! `ottla doctor`, `ottla cluster` and the web console each send their own requests and share this analysis. This
 //! module does no I/O.
 
+mod backup;
 mod certificate;
 mod disk;
 mod members;
@@ -12,6 +13,7 @@ mod quorum;
 
 use serde::Serialize;
 
+pub use backup::backup;
 pub use certificate::{certificate, describe_certificate};
 pub use disk::{log_dir, size};
 pub use members::{NO_CONTROLLER, duration, members, time_since_contact};

@@ -74,6 +74,7 @@ impl Image {
             Command::ReportReplicas { replica, reports } => {
                 CommandResult::Items(self.report_replicas(*replica, reports))
             }
+            Command::ChangeBackup(change) => CommandResult::Items(vec![self.change_backup(change)]),
             Command::ChangeNodes(change) => self.change_nodes(change),
             Command::MoveReplicas(moves) => CommandResult::Items(self.move_replicas(moves)),
         }

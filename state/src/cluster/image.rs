@@ -8,6 +8,7 @@ use protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
 use super::acl_binding::AclBinding;
+use super::backup_state::{ClusterBackup, PartitionBackup, TopicRestore};
 use super::client_quota::{QuotaEntity, Quotas};
 use super::cow_map::SharedMap;
 use super::delegation_token::DelegationToken;
@@ -16,6 +17,7 @@ use super::node_state::NodeState;
 use super::partition::PartitionState;
 use super::scram_credential::ScramCredentials;
 use super::serde_adapters;
+use super::topic_types::PartitionId;
 
 /// A snapshot of the cluster metadata. Cloning only increments a few reference counts, regardless of size.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -43,6 +45,10 @@ pub struct Image {
     pub(super) scram: SharedMap<Arc<str>, ScramCredentials>,
     /// Keyed by token ID.
     pub(super) tokens: SharedMap<Arc<str>, Arc<DelegationToken>>,
+    pub(super) backup: Option<Arc<ClusterBackup>>,
+    pub(super) partition_backups: SharedMap<PartitionId, Arc<PartitionBackup>>,
+    /// Keyed by topic ID.
+    pub(super) topic_restores: SharedMap<Uuid, Arc<TopicRestore>>,
     pub(super) next_producer_id: i64,
     /// The controller's static `min.insync.replicas`, used where there is no override.
     pub(super) min_insync_replicas: Option<i32>,
@@ -193,6 +199,10 @@ impl Image {
         let topic = self.topics_by_id.remove(&id)?;
         self.topics.remove(&*topic.name);
         self.default_factor_topics.remove(&id);
+        self.topic_restores.remove(&id);
+        for partition in 0..topic.partition_count() {
+            self.partition_backups.remove(&PartitionId { topic_id: id, partition });
+        }
         if let Some(key) = metric_name(&topic.name) {
             self.metric_names.remove(&*key);
         }

@@ -17,7 +17,7 @@ impl MetadataVersion {
     pub const V1: MetadataVersion = MetadataVersion(1);
     /// Adds the commands and fields that report and repair lost replicas.
     pub const V2: MetadataVersion = MetadataVersion(2);
-    /// Adds the commands and fields with which nodes join and leave a running cluster.
+    /// Adds the commands and fields with which nodes join and leave a running cluster, and those of the backup.
     pub const V3: MetadataVersion = MetadataVersion(3);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V3;

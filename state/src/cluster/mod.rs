@@ -15,6 +15,9 @@ mod acl_binding;
 mod acl_store;
 mod api_error;
 mod apply;
+mod backup_change;
+mod backup_state;
+mod backup_store;
 mod brokers;
 mod client_quota;
 mod command;
@@ -44,11 +47,16 @@ mod serde_adapters;
 mod snapshot;
 mod token_store;
 mod topic_name;
+mod topic_types;
 mod topics;
 
 pub use acl_binding::{AclBinding, AclFilter, PatternFilter};
 pub use acl_store::{ACL_FILTERS_MAX, ACLS_MAX, ACLS_PER_DELETION_MAX};
 pub use api_error::ApiError;
+pub use backup_change::{BackupChange, BackupCommit, RestoredTopic};
+pub use backup_state::{
+    BlockRef, ClusterBackup, ClusterRestore, PartitionBackup, PointTimes, TopicRestore, TopicSource,
+};
 pub use client_quota::{CLIENT_ID, IP, QuotaAlteration, QuotaEntity, QuotaValue, Quotas, USER};
 pub use command::{
     AlterPartition, BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation,

@@ -76,7 +76,7 @@ impl PartitionState {
     }
 
     /// The replicas that are believed to have all committed records.
-    pub(super) fn complete_replicas(&self) -> Vec<i32> {
+    pub fn complete_replicas(&self) -> Vec<i32> {
         [&self.isr[..], &self.elr, &self.log_election.candidates].concat()
     }
 

@@ -11,9 +11,9 @@ use super::partition::{NO_LEADER, PartitionState};
 /// How far `ottla cluster recover` advances the epochs and producer IDs. The data directory may be an old copy, so
 /// clients and other replicas may have seen later values. Those values must not be reused: clients ignore metadata with
 /// a lower leader epoch, and replicas compare their logs by epoch.
-const LEADER_EPOCH_GAP: i32 = 10_000;
+pub(super) const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
-const PRODUCER_ID_GAP: i64 = 1_000_000_000;
+pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000_000;
 
 /// The outcome of a recovery for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

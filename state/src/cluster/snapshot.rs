@@ -10,6 +10,7 @@ use protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
 use super::acl_binding::AclBinding;
+use super::backup_state::{ClusterBackup, PartitionBackup, TopicRestore};
 use super::client_quota::{QuotaEntity, QuotaValue};
 use super::delegation_token::DelegationToken;
 use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
@@ -18,6 +19,7 @@ use super::node_state::NodeState;
 use super::partition::PartitionState;
 use super::scram_credential::StoredScramCredential;
 use super::serde_adapters;
+use super::topic_types::PartitionId;
 
 /// One record of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +97,16 @@ pub enum Record {
     },
     /// The highest node ID that was allocated to a joining node.
     LastAllocatedNodeId(i32),
+    /// The cluster-wide state of the backup.
+    Backup(ClusterBackup),
+    /// What has been uploaded of a partition.
+    PartitionBackup { partition: PartitionId, backup: PartitionBackup },
+    /// A topic that is being downloaded.
+    TopicRestore {
+        #[serde(with = "serde_adapters::uuid")]
+        topic_id: Uuid,
+        restore: TopicRestore,
+    },
 }
 
 /// A snapshot record that no valid image can produce.
@@ -148,7 +160,19 @@ impl Image {
         let last_id =
             (self.last_allocated_node_id > 0).then_some(Record::LastAllocatedNodeId(self.last_allocated_node_id));
         let records = std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas);
-        records.chain(security_records).chain(nodes).chain(last_id)
+        records.chain(security_records).chain(nodes).chain(last_id).chain(self.backup_records())
+    }
+
+    fn backup_records(&self) -> impl Iterator<Item = Record> {
+        let partitions = self
+            .partition_backups
+            .iter()
+            .map(|(partition, backup)| Record::PartitionBackup { partition: *partition, backup: (**backup).clone() });
+        let restores = self
+            .topic_restores
+            .iter()
+            .map(|(topic_id, restore)| Record::TopicRestore { topic_id: *topic_id, restore: (**restore).clone() });
+        self.backup.as_deref().cloned().map(Record::Backup).into_iter().chain(partitions).chain(restores)
     }
 
     /// Adds a record's content. An image is restored by adding all its records to an empty image.
@@ -189,6 +213,13 @@ impl Image {
             }
             Record::Node { node_id, state } => {
                 Arc::make_mut(&mut self.nodes).insert(node_id, state);
+            }
+            Record::Backup(backup) => self.backup = Some(Arc::new(backup)),
+            Record::PartitionBackup { partition, backup } => {
+                self.partition_backups.insert(partition, Arc::new(backup));
+            }
+            Record::TopicRestore { topic_id, restore } => {
+                self.topic_restores.insert(topic_id, Arc::new(restore));
             }
             Record::LastAllocatedNodeId(node_id) => self.last_allocated_node_id = node_id,
             Record::Configs { resource, configs } => {

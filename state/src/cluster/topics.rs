@@ -17,6 +17,15 @@ pub const MAX_PARTITIONS_PER_COMMAND: usize = 10_000;
 impl Image {
     /// Validates a new topic. Used both for `validate_only` and for the creation itself.
     pub fn check_new_topic(&self, new: &NewTopic) -> Result<(), ApiError> {
+        self.check_topic_identity(new)?;
+        if new.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
+            return Err(too_many_partitions());
+        }
+        self.check_assignments(&new.assignments, new.assignments[0].len())
+    }
+
+    /// Checks that a new topic has a valid, unused name and ID, and at least one partition.
+    pub(super) fn check_topic_identity(&self, new: &NewTopic) -> Result<(), ApiError> {
         check_topic_name(&new.name)?;
         if self.topic(&new.name).is_some() {
             let message = format!("Topic '{}' already exists.", new.name);
@@ -35,10 +44,7 @@ impl Image {
         if new.assignments.is_empty() {
             return Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, "A topic must have at least one partition."));
         }
-        if new.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
-            return Err(too_many_partitions());
-        }
-        self.check_assignments(&new.assignments, new.assignments[0].len())
+        Ok(())
     }
 
     /// Validates the assignments of new partitions: each needs `replication` distinct registered brokers, at least one
@@ -90,7 +96,16 @@ impl Image {
         }
         self.check_new_topic(new)?;
         *partitions_left = partitions_left.checked_sub(new.assignments.len()).ok_or_else(too_many_partitions)?;
-        let partitions = new.assignments.iter().map(|replicas| self.new_partition(replicas)).collect();
+        self.add_topic(new, 0);
+        Ok(())
+    }
+
+    pub(super) fn add_topic(&mut self, new: &NewTopic, leader_epoch: i32) {
+        let partitions = new
+            .assignments
+            .iter()
+            .map(|replicas| PartitionState { leader_epoch, ..self.new_partition(replicas) })
+            .collect();
         self.insert_topic(Topic { id: new.id, name: new.name.as_str().into(), partitions });
         if new.follows_default_factor {
             self.default_factor_topics.insert(new.id, ());
@@ -98,7 +113,6 @@ impl Image {
         if !new.configs.is_empty() {
             self.configs.insert(ConfigResource::Topic(new.name.clone()), Arc::new(new.configs.clone()));
         }
-        Ok(())
     }
 
     /// Builds the state of a new partition. Only active brokers start in the ISR, because an offline broker has not

@@ -59,7 +59,16 @@ impl PartitionLog {
     /// Removes the segments that exceed the retention limits and returns their number. The log start offset is advanced
     /// before any segment is removed.
     pub fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
-        let config = self.config();
+        self.apply_retention_below(&self.config(), i64::MAX, now_ms)
+    }
+
+    /// Applies the retention limits of `config`, but keeps the segments with records at or after `end_offset`.
+    pub(super) fn apply_retention_below(
+        &self,
+        config: &LogConfig,
+        end_offset: i64,
+        now_ms: i64,
+    ) -> Result<usize, StorageError> {
         let mut writer = lock(&self.writer);
         self.check_open()?;
         writer.producers.expire(now_ms, config.producer_id_expiration_ms);
@@ -67,7 +76,7 @@ impl PartitionLog {
         let mut delete_count = self.count_segments_below(self.log_start_offset());
         if config.delete {
             delete_count =
-                delete_count.max(count_expired(&segments, &config, now_ms)).max(count_over_size(&segments, &config));
+                delete_count.max(count_expired(&segments, config, now_ms)).max(count_over_size(&segments, config));
         }
         delete_count = delete_count.min(self.count_committed_segments(&segments));
         if delete_count == segments.len() && delete_count > 0 {
@@ -77,6 +86,7 @@ impl PartitionLog {
                 self.roll(&mut writer, now_ms)?;
             }
         }
+        delete_count = delete_count.min(self.count_segments_below(end_offset.max(self.log_start_offset())));
         if delete_count > 0 {
             let start = self.segments()[delete_count].base_offset();
             self.move_log_start(&writer, start)?;
@@ -88,9 +98,11 @@ impl PartitionLog {
     /// Returns the closed, fully committed segments, oldest first. Empty if `cleanup.policy` lacks `delete` or the log
     /// rejects writes.
     pub fn deletable_segments(&self) -> Vec<ClosedSegment> {
-        if !self.config().delete || self.check_open().is_err() {
-            return Vec::new();
-        }
+        if !self.config().delete || self.check_open().is_err() { Vec::new() } else { self.closed_segments() }
+    }
+
+    /// Returns the closed, fully committed segments, oldest first.
+    pub fn closed_segments(&self) -> Vec<ClosedSegment> {
         let closed = |pair: &[Arc<Segment>]| ClosedSegment {
             end_offset: pair[1].base_offset(),
             size_bytes: pair[0].size(),

@@ -134,7 +134,7 @@ impl PartitionLog {
 }
 
 /// Returns the batch's first record at or after offset `from` whose timestamp is at least `timestamp`.
-fn first_in_batch(batch: &Batch<'_>, from: i64, timestamp: i64) -> Option<OffsetAndTimestamp> {
+pub fn first_in_batch(batch: &Batch<'_>, from: i64, timestamp: i64) -> Option<OffsetAndTimestamp> {
     let mut found = None;
     for_each_record(batch, from, |record| {
         if record.1 >= timestamp {
@@ -146,7 +146,7 @@ fn first_in_batch(batch: &Batch<'_>, from: i64, timestamp: i64) -> Option<Offset
 }
 
 /// Returns the first record with the largest timestamp among the batch's records at or after offset `from`.
-fn max_timestamp_in_batch(batch: &Batch<'_>, from: i64) -> Option<OffsetAndTimestamp> {
+pub fn max_timestamp_in_batch(batch: &Batch<'_>, from: i64) -> Option<OffsetAndTimestamp> {
     let mut newest: Option<OffsetAndTimestamp> = None;
     for_each_record(batch, from, |record| {
         if newest.is_none_or(|(_, timestamp)| record.1 > timestamp) {

@@ -275,6 +275,17 @@ impl ProducerStates {
         self.producers.contains_key(&producer_id)
     }
 
+    /// Returns the state without the batches at or after `offset`, below which no transaction may be open. A producer
+    /// whose retained batches are all later is left out, because applying those batches restores it.
+    pub(crate) fn below(&self, offset: i64) -> ProducerStates {
+        let truncate = |(id, producer): (&i64, &ProducerEntry)| {
+            let mut earlier = ProducerEntry { txn_first_offset: None, ..producer.clone() };
+            earlier.batches.retain(|batch| batch.last_offset < offset);
+            (earlier.batches.is_empty() == producer.batches.is_empty()).then_some((*id, earlier))
+        };
+        ProducerStates { producers: self.producers.iter().filter_map(truncate).collect(), ..ProducerStates::default() }
+    }
+
     /// Removes all state before a rebuild.
     pub(crate) fn clear(&mut self) {
         self.producers.clear();

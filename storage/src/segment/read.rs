@@ -47,6 +47,14 @@ impl Segment {
         Ok(bytes.slice(..valid_bytes))
     }
 
+    /// Returns the position of the first batch that ends after `offset`, or the segment's size if there is none.
+    pub(crate) fn position_of(&self, disk: &dyn Disk, budget: &MapBudget, offset: i64) -> Result<u64, StorageError> {
+        let _truncation_guard = self.block_truncation();
+        let request = ReadParams { offset, max_bytes: 0, upper_bound: i64::MAX, at_least_one: true };
+        let (file, indexed) = (self.file(disk)?, self.position_before(disk, offset)?);
+        Ok(self.read_from(&*file, budget, 0..self.size(), indexed, request)?.0)
+    }
+
     /// Scans the undamaged byte range `intact` from `position` on. Returns the position of the requested batches and
     /// their bytes.
     fn read_from(

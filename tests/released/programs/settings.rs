@@ -55,7 +55,10 @@ fn setting(scope: &str, row: &[String]) -> String {
         row[1].clone(),
         format!("default={}", row[2].replace("depends on memory", "from memory").replace(' ', "-")),
     ];
-    attributes.extend(limits(&row[3]));
+    // Such a range stops no broker from starting, and has always applied to dynamic values.
+    if !row[5].contains("An invalid static value is ignored") {
+        attributes.extend(limits(&row[3]));
+    }
     attributes.extend((row[4] == "dynamic").then(|| "dynamic".to_owned()));
     attributes.extend(row[5].contains("Only the default is accepted").then(|| "default-only".to_owned()));
     format!("setting {scope} {}: {}", row[0], attributes.join(" "))

@@ -158,7 +158,8 @@ impl BrokerProcess {
         self.status_bytes("RssAnon:")
     }
 
-    fn status_bytes(&self, key: &str) -> u64 {
+    /// A size from `/proc/PID/status`, in bytes.
+    pub fn status_bytes(&self, key: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid())).expect("the broker is running");
         let line = status.lines().find_map(|line| line.strip_prefix(key)).expect("the status file has the field");
         let kib: u64 = line.trim().trim_end_matches(" kB").parse().expect("a number");

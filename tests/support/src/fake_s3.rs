@@ -31,6 +31,8 @@ pub enum Mode {
     Hanging,
     /// Responds with 403 AccessDenied.
     Denying,
+    /// Like `Healthy`, but drops the content of large objects, for benchmarks that exclude the cost of the store.
+    Discarding,
 }
 
 /// The server stops when this is dropped. Keys in its methods include the URL's prefix.
@@ -124,7 +126,8 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 fn handle(state: &Mutex<State>, request: Request) -> Response {
     let mode = lock(state).mode;
     match mode {
-        Mode::Healthy => lock(state).apply(request),
+        Mode::Discarding if request.body.len() > 1 << 20 => Response::new(200, &[ETAG], ""),
+        Mode::Discarding | Mode::Healthy => lock(state).apply(request),
         Mode::Flaky => handle_with_faults(state, request),
         Mode::Down => Response::none(),
         Mode::Hanging => {

@@ -10,6 +10,8 @@
 
 pub mod allocator;
 #[cfg(feature = "process")]
+pub mod backup;
+#[cfg(feature = "process")]
 pub mod binary_under_test;
 #[cfg(feature = "process")]
 pub mod broker_process;

@@ -6,4 +6,5 @@ pub(super) mod describe;
 pub(super) mod group;
 pub(super) mod share_group;
 pub(super) mod streams_group;
+pub(super) mod tiered_topic;
 pub(super) mod validate;

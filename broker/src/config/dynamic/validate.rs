@@ -39,6 +39,7 @@ pub(crate) fn validate_topic_configs(
         )));
     }
     let config = TopicConfig::from_values(&values, broker.producer_id_expiration_ms);
+    super::tiered_topic::check(broker, &config, &values).map_err(invalid_config)?;
     if !config.compact && !config.delete && overrides.get("cleanup.policy").is_some_and(|text| text.trim().is_empty()) {
         return Ok(());
     }

@@ -30,6 +30,8 @@ pub(crate) struct ConfigKey {
     /// If set, the key has no effect in Ottla, and this text explains why. Used for dynamic keys of Kafka that Ottla
     /// does not need: their values are still accepted, stored and returned by DescribeConfigs.
     pub(crate) no_effect: Option<&'static str>,
+    /// Whether an invalid static value is ignored with a warning, because an earlier release started with it.
+    pub(crate) is_lenient: bool,
     /// User documentation, also returned by DescribeConfigs (KIP-569).
     pub(crate) doc: &'static str,
 }
@@ -89,6 +91,8 @@ pub(crate) enum Check {
     EachOneOf(&'static [&'static str]),
     /// A validator for strings, and a description of the valid values.
     Text(fn(&str) -> Result<(), String>, &'static str),
+    /// Like `Text`, but an invalid value is not echoed, because it may contain credentials.
+    Url(fn(&str) -> Result<(), String>, &'static str),
 }
 
 /// A parsed and validated value.
@@ -127,6 +131,7 @@ impl ConfigKey {
             synonyms: &[],
             default_only: None,
             no_effect: None,
+            is_lenient: false,
             doc,
         }
     }
@@ -166,6 +171,11 @@ impl ConfigKey {
 
     pub(crate) const fn per_broker(mut self) -> ConfigKey {
         self.update = UpdateMode::PerBroker;
+        self
+    }
+
+    pub(crate) const fn lenient(mut self) -> ConfigKey {
+        self.is_lenient = true;
         self
     }
 
@@ -236,7 +246,8 @@ impl ConfigKey {
     }
 
     fn invalid(&self, value: &dyn fmt::Display, reason: &str) -> String {
-        let value: &dyn fmt::Display = if self.kind == ConfigType::Password { &"[hidden]" } else { value };
+        let is_hidden = self.kind == ConfigType::Password || matches!(self.check, Check::Url(..));
+        let value: &dyn fmt::Display = if is_hidden { &"[hidden]" } else { value };
         format!("Invalid value {value} for configuration {}: {reason}", self.name)
     }
 }
@@ -299,7 +310,7 @@ impl Check {
             (Check::Number(validator, _), Value::Integer(number)) => validator(*number),
             (Check::OneOf(choices), Value::Text(text)) => one_of(choices, text),
             (Check::EachOneOf(choices), Value::List(list)) => list.iter().try_for_each(|text| one_of(choices, text)),
-            (Check::Text(validator, _), Value::Text(text)) => validator(text),
+            (Check::Text(validator, _) | Check::Url(validator, _), Value::Text(text)) => validator(text),
             (Check::Text(validator, _), Value::List(list)) => list.iter().try_for_each(|text| validator(text)),
             (check, value) => unreachable!("check {check:?} does not match the key's value type: {value:?}"),
         }
@@ -316,7 +327,7 @@ impl fmt::Display for Check {
             Check::BetweenOr(min, max, other) => write!(f, "[{min},...,{max}] or {other}"),
             Check::Ratio => write!(f, "[0,...,1]"),
             Check::OneOf(choices) | Check::EachOneOf(choices) => write!(f, "[{}]", choices.join(", ")),
-            Check::Number(_, range) | Check::Text(_, range) => f.write_str(range),
+            Check::Number(_, range) | Check::Text(_, range) | Check::Url(_, range) => f.write_str(range),
         }
     }
 }

@@ -6,6 +6,7 @@
 //! accepted and stored but have no effect belong in `no_effect.rs`.
 
 use super::authz::AUTHZ_KEYS;
+use super::backup::BACKUP_KEYS;
 use super::broker::{GROUP_KEYS, SERVER_KEYS};
 use super::cluster::CLUSTER_KEYS;
 use super::key::ConfigKey;
@@ -32,6 +33,7 @@ pub(crate) fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
         .chain(LOG_KEYS)
         .chain(TRANSACTION_KEYS)
         .chain(OTTLA_KEYS)
+        .chain(BACKUP_KEYS)
         .chain(REGISTRY_KEYS)
         .chain(NO_EFFECT_KEYS)
 }

@@ -2,6 +2,7 @@
 //! modules' key lists into one table.
 
 mod authz;
+mod backup;
 mod broker;
 mod cluster;
 #[cfg(test)]

@@ -6,9 +6,10 @@
 use super::key::ConfigType::{Boolean, Double, Int, List, Long};
 use super::key::{ConfigKey as Key, ConfigType};
 use super::no_effect_reasons::{
-    CLEANER, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE_STATE, THREADS, TIERED,
+    CLEANER, COPY_LAG, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE_STATE, THREADS, TIERED,
 };
 
+const TIERED_START: &str = "a new replica of a tiered topic always starts at the end of tiered storage";
 const BUFFERS: &str = "buffers are sized to fit each write";
 const CONNECTION_RATE: &str = "\
     the broker-wide connection rate is not limited; set the connection_creation_rate quota for IP addresses instead";
@@ -20,7 +21,7 @@ const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, 
 /// The keys, sorted by name.
 pub(crate) static NO_EFFECT_KEYS: &[Key] = &[
     no_effect("background.threads", Int, "10", THREADS).at_least(1),
-    no_effect("follower.fetch.last.tiered.offset.enable", Boolean, "false", TIERED),
+    no_effect("follower.fetch.last.tiered.offset.enable", Boolean, "false", TIERED_START),
     no_effect("group.consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     no_effect("group.consumer.assignor.offload.enable", Boolean, "true", IMMEDIATE_ASSIGNMENT),
     no_effect("group.coordinator.cached.buffer.max.bytes", Int, "1048588", BUFFERS).at_least(524_288),
@@ -29,24 +30,18 @@ pub(crate) static NO_EFFECT_KEYS: &[Key] = &[
     no_effect("log.cleaner.io.buffer.load.factor", Double, "0.9", CLEANER),
     no_effect("log.cleaner.io.buffer.size", Int, "524288", CLEANER).at_least(0),
     no_effect("log.cleaner.threads", Int, "1", CLEANER).at_least(0),
-    no_effect("log.local.retention.bytes", Long, "-2", TIERED).at_least(-2),
-    no_effect("log.local.retention.ms", Long, "-2", TIERED).at_least(-2),
-    no_effect("log.remote.copy.lag.bytes", Long, "-1", TIERED).at_least(-1),
-    no_effect("log.remote.copy.lag.ms", Long, "0", TIERED).at_least(-1),
+    no_effect("log.remote.copy.lag.bytes", Long, "-1", COPY_LAG).at_least(-1),
+    no_effect("log.remote.copy.lag.ms", Long, "0", COPY_LAG).at_least(-1),
     no_effect("max.connection.creation.rate", Int, "2147483647", CONNECTION_RATE).at_least(0),
     no_effect("metric.reporters", List, "org.apache.kafka.common.metrics.JmxReporter", METRICS),
     no_effect("num.io.threads", Int, "8", THREADS).at_least(1),
     no_effect("num.network.threads", Int, "3", THREADS).at_least(1),
     no_effect("num.recovery.threads.per.data.dir", Int, "2", THREADS).at_least(1),
     no_effect("num.replica.fetchers", Int, "1", FETCHERS).at_least(1),
-    no_effect("remote.fetch.max.wait.ms", Int, "500", TIERED).at_least(1),
-    no_effect("remote.list.offsets.request.timeout.ms", Long, "30000", TIERED).at_least(1),
     no_effect("remote.log.index.file.cache.total.size.bytes", Long, "1073741824", TIERED).at_least(1),
-    no_effect("remote.log.manager.copier.thread.pool.size", Int, "10", TIERED).at_least(1),
-    no_effect("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", TIERED).at_least(1),
-    no_effect("remote.log.manager.expiration.thread.pool.size", Int, "10", TIERED).at_least(1),
-    no_effect("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", TIERED).at_least(1),
-    no_effect("remote.log.manager.follower.thread.pool.size", Int, "2", TIERED).at_least(1),
-    no_effect("remote.log.reader.threads", Int, "10", TIERED).at_least(1),
+    no_effect("remote.log.manager.copier.thread.pool.size", Int, "10", THREADS).at_least(1),
+    no_effect("remote.log.manager.expiration.thread.pool.size", Int, "10", THREADS).at_least(1),
+    no_effect("remote.log.manager.follower.thread.pool.size", Int, "2", THREADS).at_least(1),
+    no_effect("remote.log.reader.threads", Int, "10", THREADS).at_least(1),
     no_effect("share.coordinator.cached.buffer.max.bytes", Int, "1048588", SHARE_STATE).at_least(524_288),
 ];

@@ -11,6 +11,7 @@ pub(super) const SHARE_STATE: &str =
 pub(in crate::config) const STICKY_ASSIGNOR: &str =
     "tasks are assigned at once by the sticky assignor, without warm-up tasks";
 pub(super) const THREADS: &str = "thread pools are sized from the available CPUs";
-pub(super) const TIERED: &str = "tiered storage is not supported";
+pub(super) const TIERED: &str = "tiered storage is built in, and needs only ottla.bucket";
+pub(super) const COPY_LAG: &str = "records are uploaded without delay, because the same objects are the backup";
 
 pub(in crate::config) const IMMEDIATE_ASSIGNMENT: &str = "assignments are computed as soon as they are needed";

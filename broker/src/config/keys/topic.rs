@@ -2,7 +2,7 @@
 
 use super::key::ConfigType::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key, Synonym};
-use super::no_effect_reasons::{NO_EFFECT_DOC, TIERED};
+use super::no_effect_reasons::{COPY_LAG, NO_EFFECT_DOC};
 use super::ottla::DURABILITIES;
 
 const MS_PER_HOUR: i64 = 3_600_000;
@@ -180,12 +180,22 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
          `leader.replication.throttled.rate`, until the followers are in sync.",
     )
     .check(THROTTLED_REPLICAS),
-    Key::topic("local.retention.bytes", Long, "-2", &[same_unit("log.local.retention.bytes")], NO_EFFECT_DOC)
-        .at_least(-2)
-        .no_effect(TIERED),
-    Key::topic("local.retention.ms", Long, "-2", &[same_unit("log.local.retention.ms")], NO_EFFECT_DOC)
-        .at_least(-2)
-        .no_effect(TIERED),
+    Key::topic(
+        "local.retention.bytes",
+        Long,
+        "-2",
+        &[same_unit("log.local.retention.bytes")],
+        "How many bytes of a tiered partition stay on disk. -2 means `retention.bytes`.",
+    )
+    .at_least(-2),
+    Key::topic(
+        "local.retention.ms",
+        Long,
+        "-2",
+        &[same_unit("log.local.retention.ms")],
+        "How long the records of a tiered topic stay on disk, in milliseconds. -2 means `retention.ms`.",
+    )
+    .at_least(-2),
     Key::topic(
         "max.compaction.lag.ms",
         Long,
@@ -282,14 +292,31 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
     ),
     Key::topic("remote.copy.lag.bytes", Long, "-1", &[same_unit("log.remote.copy.lag.bytes")], NO_EFFECT_DOC)
         .at_least(-1)
-        .no_effect(TIERED),
+        .no_effect(COPY_LAG),
     Key::topic("remote.copy.lag.ms", Long, "0", &[same_unit("log.remote.copy.lag.ms")], NO_EFFECT_DOC)
         .at_least(-1)
-        .no_effect(TIERED),
-    Key::topic("remote.log.copy.disable", Boolean, "false", &[], NO_EFFECT_DOC).no_effect(TIERED),
-    Key::topic("remote.log.delete.on.disable", Boolean, "false", &[], NO_EFFECT_DOC).no_effect(TIERED),
-    Key::topic("remote.storage.enable", Boolean, "false", &[], "Whether old segments move to remote storage.")
-        .default_only(TIERED),
+        .no_effect(COPY_LAG),
+    Key::topic(
+        "remote.log.copy.disable",
+        Boolean,
+        "false",
+        &[],
+        "Whether a tiered topic keeps new records on disk for its whole retention. They are still backed up.",
+    ),
+    Key::topic(
+        "remote.log.delete.on.disable",
+        Boolean,
+        "false",
+        &[],
+        "Allows disabling `remote.storage.enable`, which deletes the records that are only in tiered storage.",
+    ),
+    Key::topic(
+        "remote.storage.enable",
+        Boolean,
+        "false",
+        &[],
+        "Whether old records are removed from the disk and read from `ottla.bucket`.",
+    ),
     Key::topic(
         "retention.bytes",
         Long,

@@ -137,7 +137,7 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
             "Kafka 4.0 removed it; use log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms",
         ),
     ),
-    ("remote.log.storage.system.enable", RejectedUnless(&["false"], "tiered storage is not supported; remove it")),
+    ("remote.log.storage.system.enable", NoEffect(TIERED)),
     ("remote.*", NoEffect(TIERED)),
     ("rlmm.*", NoEffect(TIERED)),
     ("rsm.*", NoEffect(TIERED)),

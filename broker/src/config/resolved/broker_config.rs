@@ -13,6 +13,7 @@ use state::liveness::LivenessConfig;
 use state::transaction::TransactionConfig;
 use storage::SharedLimits;
 
+use super::backup_config::BackupConfig;
 use super::join_config::JoinConfig;
 use super::log_dirs::LogDirsConfig;
 use super::membership::Membership;
@@ -120,6 +121,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) cleaner: CleanerConfig,
     pub(crate) log_retention_check_interval: Duration,
     pub(crate) disk: DiskConfig,
+    pub(crate) backup: BackupConfig,
     /// The limit on the total size of the logs (`ottla.log.retention.total.bytes`), if set.
     pub(crate) log_retention_total: Option<VolumeShare>,
     /// The maximum numbers of groups and partitions that `/metrics` reports individually.
@@ -200,6 +202,7 @@ impl BrokerConfig {
             cleaner: values.cleaner(),
             log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),
             disk: values.disk(),
+            backup: values.backup(),
             log_retention_total: values.log_retention_total(),
             metrics_groups_max: values.size("ottla.metrics.groups.max"),
             metrics_partitions_max: values.size("ottla.metrics.partitions.max"),

@@ -1,5 +1,6 @@
 //! The typed configuration that the rest of the broker reads. `broker_config.rs` assembles it.
 
+pub(super) mod backup_config;
 pub(super) mod broker_config;
 pub(super) mod connect_clusters;
 pub(super) mod join_config;

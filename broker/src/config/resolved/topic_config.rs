@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use protocol::records::{Codec, TimestampType};
-use storage::LogConfig;
+use storage::{LocalRetention, LogConfig};
 
 use crate::config::keys::key::Value;
 use crate::config::keys::key_table;
@@ -69,6 +69,8 @@ pub(crate) struct TopicConfig {
     pub(crate) preallocate: bool,
     pub(crate) retention_bytes: Option<u64>,
     pub(crate) retention_ms: Option<u64>,
+    /// How much stays on disk, if the topic has `remote.storage.enable`.
+    pub(crate) local_retention: Option<LocalRetention>,
     pub(crate) segment_bytes: u32,
     pub(crate) segment_index_bytes: u32,
     pub(crate) segment_jitter_ms: u64,
@@ -157,12 +159,24 @@ impl TopicConfig {
             preallocate: values.flag("preallocate"),
             retention_bytes: values.limit("retention.bytes"),
             retention_ms: values.limit("retention.ms"),
+            local_retention: values.flag("remote.storage.enable").then(|| local_retention(&values)),
             segment_bytes: values.size("segment.bytes"),
             segment_index_bytes: values.size("segment.index.bytes"),
             segment_jitter_ms: values.unsigned("segment.jitter.ms"),
             segment_ms: values.unsigned("segment.ms"),
             producer_id_expiration_ms,
         }
+    }
+}
+
+fn local_retention(values: &TopicValueReader<'_>) -> LocalRetention {
+    let limit = |local, total| {
+        let local = values.limit(local).filter(|_| !values.flag("remote.log.copy.disable"));
+        local.into_iter().chain(values.limit(total)).min()
+    };
+    LocalRetention {
+        age_ms: limit("local.retention.ms", "retention.ms"),
+        size_bytes: limit("local.retention.bytes", "retention.bytes"),
     }
 }
 

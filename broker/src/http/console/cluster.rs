@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::ApiError;
 use super::cluster_health::{QuorumView, findings};
 use super::kafka_client::ConsoleSession;
+use crate::backup::status_without_bucket;
 use crate::broker::Broker;
 use crate::metrics;
 
@@ -37,6 +38,11 @@ pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError
     };
     let unreachable = image.brokers().filter(|node| !node.fenced && !disks.contains_key(&node.broker_id));
     let unreachable: Vec<i32> = unreachable.map(|node| node.broker_id).collect();
+    let mut findings = findings(session, &quorum_view, &disks);
+    findings.extend(client::health::backup(&match broker.backup() {
+        Some(backup) => backup.describe(0).await,
+        None => status_without_bucket(broker.cluster()),
+    }));
     let ready = session.health().check_ready();
     let partitions = broker.partitions();
     let logs_bytes: u64 = partitions.all().iter().map(|partition| partition.log().size_bytes()).sum();
@@ -49,7 +55,7 @@ pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError
         "reason": ready.err(),
         "stale": quorum_view.is_stale,
         "unreachable_brokers": unreachable,
-        "findings": findings(session, &quorum_view, &disks),
+        "findings": findings,
         "nodes": image.brokers().map(|registration| node(registration)).collect::<Vec<_>>(),
         "topics": image.topic_count(),
         "partitions": image.partition_count(),

@@ -11,7 +11,7 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
 use state::acl::{Operation, Resource, ResourceType};
-use state::cluster::{Image, NO_LEADER, Topic};
+use state::cluster::{Image, NO_LEADER, PartitionId, Topic};
 use tokio::time::{sleep, timeout};
 
 use super::{ApiError, check_code};
@@ -26,6 +26,8 @@ use crate::http::routes::HttpClient;
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum bytes fetched from a partition per request.
 const FETCH_BYTES: i32 = 1 << 20;
+/// Each attempt waits for `remote.fetch.max.wait.ms`.
+const TIERED_FETCH_ATTEMPTS: usize = 20;
 /// The ListOffsets timestamps for the log start offset and the log end offset.
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
@@ -257,12 +259,20 @@ impl ConsoleSession {
         let wanted = FetchPartition { partition, fetch_offset, partition_max_bytes: FETCH_BYTES, ..Default::default() };
         let topics = vec![FetchTopic { topic: Arc::clone(&topic.name), topic_id: topic.id, partitions: vec![wanted] }];
         let request = FetchRequest { max_bytes: FETCH_BYTES, isolation_level, topics, ..Default::default() };
-        let response = self.fetch(leader, &request).await?;
-        let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-        match data.error_code {
-            ErrorCode::OFFSET_OUT_OF_RANGE => Ok(data),
-            code => check_code(code, None).map(|()| data),
+        for _ in 0..TIERED_FETCH_ATTEMPTS {
+            let response = self.fetch(leader, &request).await?;
+            let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
+            let backup = self.broker().image().partition_backup(PartitionId { topic_id: topic.id, partition }).cloned();
+            let is_tiered = backup.is_some_and(|backup| backup.is_tiered && fetch_offset < backup.end_offset);
+            match data.error_code {
+                // The caller would take an empty response for a gap, but these records are still being downloaded.
+                ErrorCode::NONE if is_tiered && data.records.as_ref().is_none_or(|records| records.is_empty()) => {}
+                ErrorCode::OFFSET_OUT_OF_RANGE => return Ok(data),
+                code => return check_code(code, None).map(|()| data),
+            }
         }
+        let message = "tiered storage did not respond in time; check the cluster's health, then retry";
+        Err(ApiError::from_code(ErrorCode::REQUEST_TIMED_OUT, Some(message.to_owned())))
     }
 }
 

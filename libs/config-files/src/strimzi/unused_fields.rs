@@ -30,7 +30,7 @@ const REASONS: &[(&str, &str)] = &[
     (".kafka.template.kafkaContainer", POOLS_APPLY),
     (".kafka.template.persistentVolumeClaim", POOLS_APPLY),
     (".logging", "Log4j settings do not apply; change levels with `kafka-configs --entity-type broker-loggers`"),
-    (".tieredStorage", "tiered storage is not supported, so the volumes must hold all retained data"),
+    (".tieredStorage", "tiered storage is built in and needs bucket.url; Kafka's tiered objects cannot be read"),
     (".quotas", "set default quotas on the new cluster with `ottla quota set`"),
     (".configuration.bootstrap", "the chart has no external bootstrap Service; clients can start from any broker"),
     (".maxConnections", "the limit cannot be set per listener; set max.connections under config"),

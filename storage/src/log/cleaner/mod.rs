@@ -44,6 +44,20 @@ pub trait Throttler {
     fn throttle(&self, bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool;
 }
 
+/// Restricts a compaction pass for the sake of a backup that has yet to read the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CompactionLimits {
+    /// Records at or after this offset supersede no others.
+    pub end_offset: i64,
+    /// Tombstones and transaction markers at or after this offset are kept, even if they have expired.
+    pub tombstone_end_offset: i64,
+}
+
+impl CompactionLimits {
+    /// No restriction.
+    pub const NONE: CompactionLimits = CompactionLimits { end_offset: i64::MAX, tombstone_end_offset: i64::MAX };
+}
+
 /// The result of a compaction pass.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionStats {
@@ -129,11 +143,22 @@ impl PartitionLog {
         map_bytes: usize,
         throttler: &dyn Throttler,
     ) -> Result<Option<CompactionStats>, StorageError> {
+        self.compact_within(CompactionLimits::NONE, now_ms, map_bytes, throttler)
+    }
+
+    /// Like [`PartitionLog::compact`], within `limits`.
+    pub fn compact_within(
+        &self,
+        limits: CompactionLimits,
+        now_ms: i64,
+        map_bytes: usize,
+        throttler: &dyn Throttler,
+    ) -> Result<Option<CompactionStats>, StorageError> {
         let _running = self.cleaner.wait();
         if self.check_open().is_err() {
             return Ok(None);
         }
-        match self.compact_pass(now_ms, map_bytes, &PassThrottle { log: self, throttler }) {
+        match self.compact_pass(limits, now_ms, map_bytes, &PassThrottle { log: self, throttler }) {
             // The log was closed and its files were removed during the pass, so ignore the error.
             Err(_) if self.is_closed() => Ok(None),
             other => other,
@@ -142,11 +167,13 @@ impl PartitionLog {
 
     fn compact_pass(
         &self,
+        limits: CompactionLimits,
         now_ms: i64,
         map_bytes: usize,
         throttle: &PassThrottle<'_>,
     ) -> Result<Option<CompactionStats>, StorageError> {
-        let Some(range) = self.dirty_range(now_ms) else { return Ok(None) };
+        let range = self.dirty_range(now_ms).map(|range| range.start..range.end.min(limits.end_offset));
+        let Some(range) = range.filter(|range| !range.is_empty()) else { return Ok(None) };
         self.flush_markers()?;
         let mut map = OffsetMap::new(map_bytes);
         let segments = self.segments();
@@ -158,7 +185,16 @@ impl PartitionLog {
         }
         let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
         let producers = lock(&self.writer).producers.last_records();
-        let rewriter = Rewriter { log: self, config: self.config(), map: &map, end, now_ms, producers, throttle };
+        let rewriter = Rewriter {
+            log: self,
+            config: self.config(),
+            map: &map,
+            end,
+            tombstone_end_offset: limits.tombstone_end_offset,
+            now_ms,
+            producers,
+            throttle,
+        };
         let count = count_below(end).min(segments.len() - 1);
         let (mut from, mut transactions) = (0, CleanerTransactions::default());
         while from < count {

@@ -34,6 +34,8 @@ pub(super) struct Rewriter<'a> {
     pub(super) map: &'a OffsetMap,
     /// The exclusive end of the offsets that the key-to-offset map covers.
     pub(super) end: i64,
+    /// Expired tombstones and markers are dropped only below this offset.
+    pub(super) tombstone_end_offset: i64,
     pub(super) now_ms: i64,
     /// The last batch of each active producer, which must be retained.
     pub(super) producers: BTreeMap<i64, LastRecord>,
@@ -201,7 +203,7 @@ impl Rewriter<'_> {
         }
         match batch.delete_horizon_ms() {
             _ if batch.record_count() == 0 => Ok(BatchRetention::Drop),
-            Some(horizon_ms) if horizon_ms <= self.now_ms => Ok(BatchRetention::Drop),
+            Some(_) if self.has_expired(batch) => Ok(BatchRetention::Drop),
             Some(_) => Ok(BatchRetention::Keep),
             None => {
                 let builder = BatchBuilder::like(batch).delete_horizon(self.delete_horizon_ms());
@@ -226,7 +228,7 @@ impl Rewriter<'_> {
             return Ok(if is_last { emptied() } else { BatchRetention::Drop });
         }
         let records = self.records(batch)?;
-        let drop_tombstones = batch.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms);
+        let drop_tombstones = self.has_expired(batch);
         let (mut total, mut kept, mut has_tombstones) = (0, 0, false);
         for record in &records {
             let record = record?;
@@ -246,6 +248,12 @@ impl Rewriter<'_> {
             return Ok(BatchRetention::Keep);
         }
         Ok(BatchRetention::Replace(self.rebuild_batch(batch, &records, drop_tombstones, sets_horizon)?))
+    }
+
+    /// Whether the batch's tombstones, or its marker, may be dropped.
+    fn has_expired(&self, batch: &Batch<'_>) -> bool {
+        batch.last_offset() < self.tombstone_end_offset
+            && batch.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms)
     }
 
     fn records<'b>(&self, batch: &Batch<'b>) -> Result<RecordSet<'b>, DecompressError> {

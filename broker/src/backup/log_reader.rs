@@ -1,0 +1,64 @@
+//! Reads a local log into blocks for the bucket. Everything here blocks on the disk.
+
+use std::ops::Range;
+
+use archive::{AbortedTransaction, NewBlock};
+use bytes::Bytes;
+use protocol::records::batches;
+use storage::{PartitionLog, ReadError};
+
+use super::error::BackupError;
+use crate::partition::Partition;
+use crate::remote::BLOCK_BYTES;
+
+/// A block with more chunks than this is copied into one, so that it is not sent in tiny writes.
+const CHUNKS_MAX: usize = 32;
+
+/// The approximate size of the batches at `offsets`.
+pub(super) fn size_bytes(partition: &Partition, offsets: &Range<i64>) -> usize {
+    let log = partition.log();
+    log.bytes_below(offsets.end).saturating_sub(log.bytes_below(offsets.start)) as usize
+}
+
+/// Reads the first block of `offsets`, and verifies its batches. Returns `None` if compaction has left none there.
+/// Aborted transactions are listed only if `is_stable`, which requires `offsets` to be below the last stable offset.
+pub(super) fn read_block(
+    partition: &Partition,
+    offsets: &Range<i64>,
+    is_stable: bool,
+) -> Result<Option<NewBlock>, ReadError> {
+    partition.read_log(|log| read_from(log, offsets, is_stable))
+}
+
+fn read_from(log: &PartitionLog, offsets: &Range<i64>, is_stable: bool) -> Result<Option<NewBlock>, ReadError> {
+    let (mut chunks, mut aborted) = (Vec::<Bytes>::new(), Vec::new());
+    let (mut offset, mut size_bytes) = (offsets.start, 0);
+    while offset < offsets.end && size_bytes < BLOCK_BYTES / 8 * 7 {
+        let read = || log.read(offset, BLOCK_BYTES - size_bytes, offsets.end, size_bytes == 0);
+        let (read, overlapping) =
+            if is_stable { log.read_committed(offset, offsets.end, read)? } else { (read()?, Vec::new()) };
+        let Some(last) = read.records.chunks().last().and_then(|chunk| batches(chunk).flatten().last()) else { break };
+        // A transaction that started earlier was listed by the previous read.
+        let new = overlapping.iter().filter(|txn| size_bytes == 0 || txn.first_offset >= offset);
+        aborted
+            .extend(new.map(|txn| AbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset }));
+        (offset, size_bytes) = (last.next_offset(), size_bytes + read.records.len());
+        chunks.extend_from_slice(read.records.chunks());
+    }
+    // A small read may be a slice of a much larger buffer.
+    if chunks.len() > CHUNKS_MAX || size_bytes < BLOCK_BYTES / 2 {
+        chunks = vec![chunks.concat().into()];
+    }
+    Ok(NewBlock::new(offsets.start, chunks, &aborted))
+}
+
+/// Classifies a failed read, and has a damaged log repaired.
+pub(super) fn read_failure(partition: &Partition, offset: i64, error: &ReadError) -> BackupError {
+    match error {
+        ReadError::OutOfRange { .. } | ReadError::Closed => BackupError::Interrupted(format!("{partition}: {error}")),
+        ReadError::Storage(_) => {
+            partition.on_read_error(offset, error);
+            BackupError::Failed(format!("cannot read {partition}: {error}; see docs/repair.md"))
+        }
+    }
+}

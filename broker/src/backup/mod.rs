@@ -1,0 +1,52 @@
+//! Continuous backup to `ottla.bucket`, uploads to tiered storage, and restore. The `archive` crate has the format.
+//!
+//! Each leader uploads its partitions' stable records as slices (`slices.rs`, driven by `upload_loop.rs`). One broker
+//! takes the restore points (`points.rs`), for which every broker notes its partitions' ends (`participant.rs`) and
+//! uploads what no slice has yet (`tails.rs`). No request of a producer waits for any of this.
+
+mod error;
+mod generation;
+mod log_reader;
+mod participant;
+mod points;
+mod restore;
+mod service;
+mod slices;
+mod status;
+mod step;
+mod sweeper;
+mod tails;
+mod tiered_retention;
+mod upload_loop;
+
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+pub(crate) use generation::prepare_to_run_without_bucket;
+pub(crate) use restore::{TopicRestoreRequest, restored_cluster_id};
+pub(crate) use service::Backup;
+pub(crate) use status::status_without_bucket;
+pub(crate) use tiered_retention::delete_tiered_records;
+
+impl Backup {
+    /// Starts the background tasks, which run until `stop` changes.
+    pub(crate) fn start(self: &Arc<Self>, stop: &watch::Receiver<bool>) {
+        spawn_until(stop, upload_loop::run(Arc::clone(&self.uploader)));
+        spawn_until(stop, upload_loop::run_rewrites(Arc::clone(&self.uploader)));
+        spawn_until(stop, tiered_retention::run(Arc::clone(&self.uploader)));
+        spawn_until(stop, points::run(Arc::clone(self)));
+        spawn_until(stop, sweeper::run(Arc::clone(self)));
+        spawn_until(stop, restore::run_downloads(Arc::clone(self)));
+    }
+}
+
+fn spawn_until(stop: &watch::Receiver<bool>, task: impl Future<Output = ()> + Send + 'static) {
+    let (mut stop, task) = (stop.clone(), Box::pin(task));
+    tokio::spawn(async move {
+        tokio::select! {
+            () = task => {}
+            _ = stop.changed() => {}
+        }
+    });
+}

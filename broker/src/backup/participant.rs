@@ -1,0 +1,161 @@
+//! One broker's part in taking a restore point.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use archive::PartitionPoint;
+use protocol::ErrorCode;
+use state::cluster::{Image, Topic};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::error::BackupError;
+use super::slices::Uploader;
+use super::step::{Response, Stage, Step};
+use super::tails::{PartitionEnd, Tails};
+use crate::coordinator::{CommitPause, TransactionCoordinators};
+use crate::partition::Partition;
+
+/// How long a step waits for metadata or for the upload before it responds.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// An attempt without a step for this long has lost its coordinator.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) struct Participant {
+    uploader: Arc<Uploader>,
+    transactions: Arc<TransactionCoordinators>,
+    tails: Arc<Mutex<Tails>>,
+    attempt: Mutex<Option<Attempt>>,
+}
+
+/// Dropping an attempt resumes commits and compaction, and cancels its upload.
+struct Attempt {
+    id: String,
+    last_step_at: Instant,
+    pause: Option<CommitPause>,
+    ends: Vec<PartitionEnd>,
+    upload: JoinSet<Result<Vec<PartitionPoint>, BackupError>>,
+}
+
+/// Whether a topic is an incomplete copy by `ottla backup restore-topic`. Restore points do not wait for it.
+pub(super) fn is_incomplete_copy(image: &Image, topic: &Topic) -> bool {
+    topic.partitions.iter().any(|state| image.is_restoring(topic.id, state.leader))
+        && image.topic_restores().any(|(id, restore)| *id == topic.id && restore.source_id != topic.id)
+}
+
+impl Participant {
+    pub(super) fn new(uploader: &Arc<Uploader>, transactions: &Arc<TransactionCoordinators>) -> Participant {
+        let (uploader, transactions) = (Arc::clone(uploader), Arc::clone(transactions));
+        Participant { uploader, transactions, tails: Arc::default(), attempt: Mutex::default() }
+    }
+
+    pub(super) fn cancel_abandoned_attempt(&self) {
+        if let Ok(mut attempt) = self.attempt.try_lock() {
+            attempt.take_if(|attempt| attempt.last_step_at.elapsed() > ATTEMPT_TIMEOUT);
+        }
+    }
+
+    pub(super) async fn execute(&self, id: &str, metadata_index: u64, step: Step) -> Result<Response, BackupError> {
+        let mut current = self.attempt.lock().await;
+        if matches!(step, Step::Prepare) {
+            let (id, last_step_at) = (id.to_owned(), Instant::now());
+            *current = Some(Attempt { id, last_step_at, pause: None, ends: Vec::new(), upload: JoinSet::new() });
+        }
+        let mut attempt =
+            current.take_if(|attempt| attempt.id == id).ok_or_else(|| self.interrupted("restarted the attempt"))?;
+        let cluster = &self.uploader.cluster;
+        if !matches!(step, Step::Cancel) && cluster.applied_images().borrow().applied_index() < metadata_index {
+            let mut images = cluster.applied_images();
+            let applied =
+                timeout(WAIT_MAX, images.wait_for(|image| image.applied_index() >= metadata_index)).await.map(drop);
+            applied.map_err(|_| self.interrupted("has outdated metadata"))?;
+        }
+        let response = self.run_step(&mut attempt, step).await?;
+        if !matches!((step, &response), (Step::Cancel, _) | (_, Response::Uploaded(_))) {
+            *current = Some(Attempt { last_step_at: Instant::now(), ..attempt });
+        }
+        Ok(response)
+    }
+
+    async fn run_step(&self, attempt: &mut Attempt, step: Step) -> Result<Response, BackupError> {
+        let stuck_commit =
+            |code| self.interrupted(&format!("cannot complete a transaction ({code}); run `ottla doctor`"));
+        match step {
+            Step::Prepare => {
+                self.led_partitions(None)?;
+                self.transactions.await_commits().await.map_err(stuck_commit)?;
+            }
+            Step::PauseCommits => {
+                attempt.ends = self.note_ends(Stage::Transactions)?;
+                attempt.pause = Some(self.transactions.pause_commits().await.map_err(stuck_commit)?);
+            }
+            Step::NoteEnds(stage) => attempt.ends.extend(self.note_ends(stage)?),
+            Step::ResumeCommits => {
+                let is_leader = |end: &PartitionEnd| end.partition.leader_epoch() == end.leader_epoch;
+                if !attempt.pause.take().is_some_and(|pause| pause.is_valid()) {
+                    return Err(
+                        self.interrupted("timed out while commits were paused; check the disks and the network")
+                    );
+                } else if !self.uploader.cluster.partitions().has_lease() || !attempt.ends.iter().all(is_leader) {
+                    return Err(self.interrupted("lost a leadership"));
+                }
+                let noted = attempt.ends.iter().map(|end| (end.partition.id(), end.leader_epoch)).collect();
+                attempt.ends.retain(|end| end.partition.is_backed_up());
+                return Ok(Response::Noted(noted));
+            }
+            Step::Upload { point_number } => {
+                if attempt.upload.is_empty() {
+                    let (uploader, tails, ends) =
+                        (Arc::clone(&self.uploader), Arc::clone(&self.tails), std::mem::take(&mut attempt.ends));
+                    attempt.upload.spawn(async move { tails.lock().await.upload(&uploader, ends, point_number).await });
+                }
+                return match timeout(WAIT_MAX, attempt.upload.join_next()).await {
+                    Ok(Some(uploaded)) => Ok(Response::Uploaded(uploaded??)),
+                    Ok(None) | Err(_) => Ok(Response::Pending),
+                };
+            }
+            Step::Cancel => {}
+        }
+        Ok(Response::Done)
+    }
+
+    fn note_ends(&self, stage: Stage) -> Result<Vec<PartitionEnd>, BackupError> {
+        Ok(self
+            .led_partitions(Some(stage))?
+            .into_iter()
+            .map(|(partition, epoch)| PartitionEnd::note(partition, epoch))
+            .collect())
+    }
+
+    /// Opens the partitions that this broker leads, and returns them with their leader epochs.
+    fn led_partitions(&self, stage: Option<Stage>) -> Result<Vec<(Arc<Partition>, i32)>, BackupError> {
+        let (cluster, mut led) = (&self.uploader.cluster, Vec::new());
+        let image = cluster.image();
+        let topics = image.topics().filter(|topic| stage.is_none_or(|stage| stage == Stage::of(&topic.name)));
+        for topic in topics.filter(|topic| !is_incomplete_copy(&image, topic)) {
+            for (index, state) in (0..).zip(&topic.partitions).filter(|(_, state)| state.leader == cluster.node_id()) {
+                let code = match cluster.partitions().leader_by_id(topic.id, index) {
+                    // A new leader's high watermark may be below records that were committed.
+                    Ok(partition)
+                        if partition.leader_epoch() == state.leader_epoch && partition.is_high_watermark_current() =>
+                    {
+                        led.push((partition, state.leader_epoch));
+                        continue;
+                    }
+                    Ok(_) => ErrorCode::OFFSET_NOT_AVAILABLE,
+                    Err(ErrorCode::UNKNOWN_TOPIC_ID) => continue,
+                    Err(code) => code,
+                };
+                return Err(
+                    self.interrupted(&format!("cannot serve {}-{index} ({code}); run `ottla doctor`", topic.name))
+                );
+            }
+        }
+        Ok(led)
+    }
+
+    fn interrupted(&self, reason: &str) -> BackupError {
+        BackupError::Interrupted(format!("broker {} {reason}", self.uploader.cluster.node_id()))
+    }
+}

@@ -1,0 +1,96 @@
+//! Advances the log start offset of tiered partitions, by retention or by DeleteRecords.
+//!
+//! The offset is in the metadata, because a replica's local start says nothing about it. The objects stay in the bucket
+//! until no restore point needs them.
+
+use std::sync::Arc;
+
+use archive::{Extent, ExtentCursor};
+use protocol::ErrorCode;
+use state::cluster::{BackupChange, PartitionBackup};
+use tokio::time::sleep;
+
+use super::error::BackupError;
+use super::slices::Uploader;
+use crate::clock::ExpiryClock;
+use crate::cluster::Cluster;
+use crate::disk_pool::{self, WriterClass};
+use crate::memory::blocking;
+use crate::partition::Partition;
+use crate::remote::{Activity, RemoteCounter};
+
+pub(super) async fn run(uploader: Arc<Uploader>) {
+    let (cluster, remote) = (&uploader.cluster, &uploader.remote);
+    let mut expiry_clock = ExpiryClock::new(cluster.partitions().clock());
+    loop {
+        let interval = cluster.config().log_retention_check_interval;
+        sleep(interval).await;
+        let (now_ms, mut outcome) = (expiry_clock.trusted_time(cluster.partitions().clock().now()).wall_ms, Ok(()));
+        for partition in uploader.led_partitions() {
+            let Some(tier) = partition.tier().filter(|tier| tier.manifest.is_some()) else { continue };
+            match apply(&uploader, &partition, &tier, now_ms).await {
+                Ok(()) | Err(BackupError::Interrupted(_)) => {}
+                Err(error) => {
+                    remote.stats.add(Some(partition.key().0), RemoteCounter::DeleteErrors, 1);
+                    outcome = Err(format!("{partition}: {error}"));
+                }
+            }
+        }
+        remote.problems.record(Activity::TieredRetention, &outcome);
+        let image = cluster.image();
+        remote.stats.retain_topics(|id| image.topic_by_id(id).is_some());
+    }
+}
+
+async fn apply(
+    uploader: &Uploader,
+    partition: &Arc<Partition>,
+    tier: &PartitionBackup,
+    now_ms: i64,
+) -> Result<(), BackupError> {
+    let (config, leader_epoch) = (partition.log().config(), partition.leader_epoch());
+    let oldest_ms = config.retention_ms.map_or(i64::MIN, |retention_ms| now_ms.saturating_sub_unsigned(retention_ms));
+    let excess_bytes = config.retention_bytes.map_or(0, |limit| {
+        let local_bytes =
+            blocking(|| partition.log().size_bytes().saturating_sub(partition.log().bytes_below(tier.end_offset)));
+        (tier.end_position + local_bytes).saturating_sub(limit)
+    });
+    let is_retained =
+        |extent: &Extent| !config.delete || extent.newest_ms >= oldest_ms && extent.positions.end > excess_bytes;
+    let first = ExtentCursor::new(&uploader.remote.archive, tier, &(0..i64::MAX)).find(is_retained).await?;
+    let (offset, position) =
+        first.map_or((tier.end_offset, tier.end_position), |first| (first.offsets.start, first.positions.start));
+    if offset > tier.start_offset || position > tier.start_position {
+        uploader
+            .cluster
+            .change_backup(BackupChange::AdvanceStart { partition: partition.id(), leader_epoch, offset, position })
+            .await?;
+        uploader.remote.stats.add(Some(partition.key().0), RemoteCounter::DeleteRequests, 1);
+        let partition = Arc::clone(partition);
+        // If this fails, log maintenance repeats it and reports the error.
+        let _ = disk_pool::run(WriterClass::Administrators, move || partition.delete_records(offset)).await;
+    }
+    Ok(())
+}
+
+/// Deletes the records below `offset` from tiered storage, if the topic uses it. Must precede their local deletion, which
+/// would otherwise look like an eviction.
+///
+/// # Errors
+/// If leadership has moved or the metadata quorum is unavailable.
+pub(crate) async fn delete_tiered_records(
+    cluster: &Arc<Cluster>,
+    partition: &Partition,
+    offset: i64,
+) -> Result<(), ErrorCode> {
+    if !partition.is_tiering_enabled() || cluster.image().backup().is_none() || offset <= partition.log_start_offset() {
+        return Ok(());
+    }
+    let change = BackupChange::AdvanceStart {
+        partition: partition.id(),
+        leader_epoch: partition.leader_epoch(),
+        offset,
+        position: 0,
+    };
+    cluster.change_backup(change).await.map_err(|error| error.error)
+}

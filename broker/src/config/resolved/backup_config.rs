@@ -1,0 +1,37 @@
+//! The broker's settings for backup, restore and tiered storage.
+
+use std::time::Duration;
+
+use super::typed_reader::TypedReader;
+
+#[derive(Clone, Debug)]
+pub(crate) struct BackupConfig {
+    pub(crate) bucket: Option<String>,
+    pub(crate) interval: Duration,
+    pub(crate) retention_ms: i64,
+    pub(crate) restore_time_ms: Option<i64>,
+    pub(crate) restore_generation: Option<String>,
+    pub(crate) restore_skips_damage: bool,
+    pub(crate) fetch_max_wait: Duration,
+    pub(crate) list_offsets_timeout: Duration,
+    pub(crate) upload_bytes_per_second: u64,
+    pub(crate) fetch_bytes_per_second: u64,
+}
+
+impl TypedReader<'_> {
+    pub(super) fn backup(&self) -> BackupConfig {
+        let text = |name| self.text(name).filter(|text| !text.is_empty());
+        BackupConfig {
+            bucket: text("ottla.bucket"),
+            interval: Duration::from_millis(self.unsigned("ottla.backup.interval.ms")),
+            retention_ms: self.integer("ottla.backup.retention.ms"),
+            restore_time_ms: text("ottla.restore").and_then(|time| archive::parse_time(&time).ok()),
+            restore_generation: text("ottla.restore.generation"),
+            restore_skips_damage: self.flag("ottla.restore.skip.damaged"),
+            fetch_max_wait: Duration::from_millis(self.unsigned("remote.fetch.max.wait.ms")),
+            list_offsets_timeout: Duration::from_millis(self.unsigned("remote.list.offsets.request.timeout.ms")),
+            upload_bytes_per_second: self.unsigned("remote.log.manager.copy.max.bytes.per.second"),
+            fetch_bytes_per_second: self.unsigned("remote.log.manager.fetch.max.bytes.per.second"),
+        }
+    }
+}

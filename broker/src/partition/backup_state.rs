@@ -1,0 +1,164 @@
+//! How a partition's backup restricts its local log: what retention and compaction may remove.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use state::cluster::{Image, PartitionBackup, PartitionId, TRANSACTIONS_TOPIC};
+use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, Throttler};
+use tracing::warn;
+
+use super::Partition;
+use crate::clock::wall_ms;
+use crate::mutex::lock;
+
+const NOT_TIERED: i64 = -1;
+
+pub(super) struct BackupState {
+    /// The log start offset of a tiered partition, or [`NOT_TIERED`]. It lets requests avoid the lock.
+    tiered_start_offset: AtomicI64,
+    fields: Mutex<Fields>,
+}
+
+#[derive(Default)]
+struct Fields {
+    /// The state in the latest metadata image.
+    uploaded: Option<Arc<PartitionBackup>>,
+    /// Set if the topic has `remote.storage.enable`.
+    local_retention: Option<LocalRetention>,
+    compaction_pauses: u32,
+    is_compacting: bool,
+}
+
+impl Fields {
+    fn tier(&self) -> Option<&Arc<PartitionBackup>> {
+        self.uploaded.as_ref().filter(|uploaded| uploaded.is_tiered && self.local_retention.is_some())
+    }
+}
+
+impl BackupState {
+    pub(super) fn new() -> BackupState {
+        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields: Mutex::default() }
+    }
+
+    pub(super) fn tiered_start_offset(&self) -> Option<i64> {
+        Some(self.tiered_start_offset.load(Ordering::Acquire)).filter(|offset| *offset != NOT_TIERED)
+    }
+
+    pub(super) fn set_local_retention(&self, local_retention: Option<LocalRetention>) {
+        self.update(|fields| fields.local_retention = local_retention);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Fields)) {
+        let mut fields = lock(&self.fields);
+        change(&mut fields);
+        self.tiered_start_offset.store(fields.tier().map_or(NOT_TIERED, |tier| tier.start_offset), Ordering::Release);
+    }
+}
+
+/// Keeps new compaction passes from starting until it is dropped.
+pub(crate) struct CompactionPause {
+    partition: Arc<Partition>,
+    /// Whether a pass was running. That pass stays below the last stable offset at which it started.
+    pub(crate) was_compacting: bool,
+}
+
+impl Drop for CompactionPause {
+    fn drop(&mut self) {
+        lock(&self.partition.backup.fields).compaction_pauses -= 1;
+    }
+}
+
+impl Partition {
+    pub(crate) fn id(&self) -> PartitionId {
+        PartitionId { topic_id: self.topic_id, partition: self.index }
+    }
+
+    pub(crate) fn last_stable_offset(&self) -> i64 {
+        self.log().last_stable_offset(self.high_watermark())
+    }
+
+    /// Whether a backup includes the partition's records. A restore aborts all open transactions, and a coordinator that
+    /// remembered them would let their producers commit the remainder.
+    pub(crate) fn is_backed_up(&self) -> bool {
+        self.topic() != TRANSACTIONS_TOPIC
+    }
+
+    pub(super) fn apply_backup_state(&self, image: &Image) {
+        self.backup.update(|fields| fields.uploaded = image.partition_backup(self.id()).cloned());
+    }
+
+    /// Whether the topic has `remote.storage.enable`. [`Partition::tier`] follows once the leader has recorded that.
+    pub(crate) fn is_tiering_enabled(&self) -> bool {
+        lock(&self.backup.fields).local_retention.is_some()
+    }
+
+    /// The records in tiered storage, if the partition is tiered.
+    pub(crate) fn tier(&self) -> Option<Arc<PartitionBackup>> {
+        self.backup.tiered_start_offset().and_then(|_| lock(&self.backup.fields).tier().cloned())
+    }
+
+    /// The offset below which a topic with `remote.storage.enable` may remove local segments.
+    pub(super) fn evictable_end_offset(&self) -> i64 {
+        self.tier().map_or(0, |tier| tier.end_offset)
+    }
+
+    /// Removes the segments that exceed the topic's retention, or its local retention. Blocks on the disk.
+    pub(super) fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
+        let Some(retention) = lock(&self.backup.fields).local_retention else {
+            return self.log().apply_retention(now_ms);
+        };
+        if self.is_leader() && self.log_start_offset() > self.log().log_start_offset() {
+            self.log().advance_log_start_offset(self.log_start_offset(), now_ms)?;
+        }
+        self.log().apply_local_retention(retention, self.evictable_end_offset(), now_ms)
+    }
+
+    pub(crate) fn pause_compaction(self: &Arc<Self>) -> CompactionPause {
+        let mut fields = lock(&self.backup.fields);
+        fields.compaction_pauses += 1;
+        CompactionPause { partition: Arc::clone(self), was_compacting: fields.is_compacting }
+    }
+
+    /// Runs a compaction pass, unless compaction is paused. Blocks on the disk.
+    pub(super) fn compact(
+        &self,
+        map_bytes: usize,
+        throttler: &dyn Throttler,
+    ) -> Result<Option<CompactionStats>, StorageError> {
+        let mut limits = CompactionLimits::NONE;
+        if self.shared.remote.get().is_some() && self.is_backed_up() {
+            let end_offset = self.last_stable_offset();
+            let mut fields = lock(&self.backup.fields);
+            if fields.compaction_pauses > 0 {
+                return Ok(None);
+            }
+            fields.is_compacting = true;
+            // If the backup missed a tombstone, a restore would bring back the key's old value.
+            let tombstone_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
+            limits = CompactionLimits { end_offset, tombstone_end_offset };
+        }
+        let result = self.log().compact_within(limits, wall_ms(), map_bytes, throttler);
+        lock(&self.backup.fields).is_compacting = false;
+        result
+    }
+
+    /// Before this replica becomes the leader, moves its log to the end of tiered storage if it lacks records that are
+    /// there, as it may after an unclean election or the loss of a disk. Those offsets must not be reused.
+    pub(super) fn catch_up_with_tier(&self, leader_epoch: i32) -> Result<(), StorageError> {
+        let (Some(tier), log) = (self.tier(), self.log()) else { return Ok(()) };
+        let is_short = log.log_end_offset() < tier.end_offset;
+        let has_diverged = log.log_start_offset() < tier.end_offset && Some(log.last_epoch()) < tier.last_epoch;
+        if !is_short && !has_diverged {
+            return Ok(());
+        }
+        self.stop_fetching();
+        let (local_end, tiered_end) = (log.become_follower(), tier.end_offset);
+        warn!(partition = %self, local_end, tiered_end, "the local log lacks tiered records; continuing at the end of tiered storage");
+        if local_end > tiered_end {
+            self.save_committed_tail(tiered_end);
+        }
+        log.reset_to(tiered_end)?;
+        self.set_high_watermark(tiered_end);
+        log.become_leader(leader_epoch).map(drop)
+    }
+}

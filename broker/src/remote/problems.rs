@@ -1,0 +1,90 @@
+//! The current failures of work with the bucket. Each is logged once, and reported until it ends.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use tracing::{error, info};
+
+use crate::mutex::lock;
+
+/// How long a failed read is reported. Only a consumer retries it, and the consumer may have given up.
+const READ_PROBLEM_DURATION: Duration = Duration::from_secs(15 * 60);
+
+/// What can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Activity {
+    RestorePoints,
+    Uploads,
+    TieredReads,
+    TieredRetention,
+    Restore,
+    Sweep,
+    Audit,
+}
+
+impl Activity {
+    pub(crate) fn summary(self) -> &'static str {
+        match self {
+            Activity::RestorePoints => "cannot create a restore point",
+            Activity::Uploads => "cannot upload records",
+            Activity::TieredReads => "cannot read from tiered storage",
+            Activity::TieredRetention => "cannot apply retention to tiered storage",
+            Activity::Restore => "cannot restore from the backup",
+            Activity::Sweep => "cannot delete expired objects",
+            Activity::Audit => "the newest restore point is incomplete",
+        }
+    }
+}
+
+struct Problem {
+    /// The part of the activity that failed. Only a success with the same subject ends the problem.
+    subject: String,
+    detail: String,
+    seen_at: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct Problems(Mutex<BTreeMap<Activity, Problem>>);
+
+impl Problems {
+    /// Records the result of an attempt at the whole activity.
+    pub(crate) fn record<T>(&self, activity: Activity, result: &Result<T, impl Display>) {
+        match result {
+            Ok(_) => self.clear(activity, ""),
+            Err(error) => self.report(activity, "", error.to_string()),
+        }
+    }
+
+    pub(crate) fn report(&self, activity: Activity, subject: &str, detail: String) {
+        let mut problems = lock(&self.0);
+        if !problems.contains_key(&activity) {
+            error!("{}: {detail}", activity.summary());
+        }
+        problems.insert(activity, Problem { subject: subject.to_owned(), detail, seen_at: Instant::now() });
+    }
+
+    pub(crate) fn clear(&self, activity: Activity, subject: &str) {
+        let mut problems = lock(&self.0);
+        if problems.get(&activity).is_some_and(|problem| problem.subject.is_empty() || problem.subject == subject) {
+            problems.remove(&activity);
+            info!(problem = activity.summary(), "backup problem resolved");
+        }
+    }
+
+    /// Whether slices and restore points are being written. Other work with the bucket can wait until they are.
+    pub(crate) fn is_uploading(&self) -> bool {
+        lock(&self.0).keys().all(|activity| !matches!(activity, Activity::Uploads | Activity::RestorePoints))
+    }
+
+    /// Returns the failing activities, with the cause and remedy of each.
+    pub(crate) fn current(&self) -> Vec<(Activity, String)> {
+        let mut problems = lock(&self.0);
+        problems.retain(|activity, problem| {
+            *activity != Activity::TieredReads || problem.seen_at.elapsed() < READ_PROBLEM_DURATION
+        });
+        problems.iter().map(|(activity, problem)| (*activity, problem.detail.clone())).collect()
+    }
+}

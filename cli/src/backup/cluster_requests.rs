@@ -1,0 +1,159 @@
+//! `ottla backup now` and `restore-topic`. The cluster does the work, so it continues if the command is interrupted.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use archive::format_time;
+use clap::Args;
+use client::{ClientError, Cluster, Connection};
+use protocol::ErrorCode;
+use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
+use tokio::time::sleep;
+
+use super::progress::Progress;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_line;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Args)]
+pub(crate) struct NowArgs {
+    /// Upload all logs again, except those of tiered topics, for example after objects were lost
+    #[arg(long)]
+    full: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreTopicArgs {
+    /// The topic's name in the backup
+    topic: String,
+    /// The name of the restored topic [default: the original name, which must be unused]
+    #[arg(long = "as", value_name = "NAME")]
+    new_name: Option<String>,
+    /// Use the newest restore point that has the topic and is not after this time, such as 2026-03-01T14:30:00Z
+    #[arg(long, value_name = "TIME", default_value = "latest", value_parser = archive::parse_time)]
+    at: i64,
+    /// The generation to restore from [default: the cluster's, and those that it was restored from]
+    #[arg(long, value_name = "NAME")]
+    generation: Option<String>,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+#[derive(Debug, Args)]
+struct WaitArgs {
+    /// Stop waiting after this many milliseconds of failures or without progress
+    #[arg(long, value_name = "MS", default_value_t = 60_000)]
+    stall_timeout_ms: u64,
+}
+
+/// Describes the backup. Returns `None` for Apache Kafka and for earlier releases, which would close the connection.
+pub(crate) async fn status(connection: &Connection) -> Result<Option<BackupResponse>, ClientError> {
+    match crate::admin::is_ottla(connection).await? {
+        true => send(connection, &BackupRequest::default()).await.map(Some),
+        false => Ok(None),
+    }
+}
+
+pub(super) async fn enabled_status(cluster: &Cluster) -> Result<BackupResponse, Failure> {
+    let status = status(&*cluster.any().await?).await?.filter(|status| !status.bucket.is_empty());
+    status.ok_or_else(|| Failure::Input("the cluster has no backup\n  set ottla.bucket on all nodes".to_owned()))
+}
+
+async fn send(connection: &Connection, request: &BackupRequest) -> Result<BackupResponse, ClientError> {
+    let mut response = connection.send_version(request, 0).await?;
+    ClientError::check("the backup", response.error_code, response.error_message.take())?;
+    Ok(response)
+}
+
+pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
+    let mut before = enabled_status(cluster).await?;
+    if args.full {
+        before = send(&*cluster.any().await?, &BackupRequest { is_full: true, ..Default::default() }).await?;
+    }
+    let wait = Wait {
+        request: BackupRequest { point_after_ms: before.now_ms, ..Default::default() },
+        progress: Progress::new("uploaded"),
+        bytes: &|status| status.uploaded_bytes - before.uploaded_bytes,
+        is_blocking: |problem| problem.blocks_restore_points,
+        is_done: &|status| status.point_started_ms > before.now_ms,
+    };
+    let after = wait.run(cluster, &args.wait).await?;
+    eprintln!("created a restore point in generation {}", after.generation);
+    print_line(&format_time(after.point_completed_ms))
+}
+
+pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) -> Outcome {
+    if args.topic.is_empty() {
+        return Err(Failure::Input("the topic's name is empty".to_owned()));
+    }
+    let (before, name) = (enabled_status(cluster).await?, args.new_name.as_ref().unwrap_or(&args.topic));
+    let request = BackupRequest {
+        restore_topic: args.topic.clone(),
+        restore_as: name.clone(),
+        restore_time_ms: args.at,
+        restore_generation: args.generation.clone().unwrap_or_default(),
+        ..Default::default()
+    };
+    let started = send(&*cluster.any().await?, &request).await.map_err(|error| match error.code() {
+        // The broker's message has the remedy, and the usual one for these codes does not apply.
+        Some(ErrorCode::TOPIC_ALREADY_EXISTS | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+            Failure::Input(error.to_string())
+        }
+        _ => error.into(),
+    })?;
+    eprintln!("restoring topic {} as of {}", args.topic, format_time(started.restored_point_ms));
+    let wait = Wait {
+        request: BackupRequest::default(),
+        progress: Progress::new("downloaded"),
+        bytes: &|status| status.downloaded_bytes - before.downloaded_bytes,
+        is_blocking: |problem| problem.blocks_restores,
+        is_done: &|status| !status.restoring_topics.contains(name),
+    };
+    wait.run(cluster, &args.wait).await?;
+    // Deleting the topic also ends its restore.
+    cluster.topic(name).await?;
+    eprintln!("restored topic {name}");
+    Ok(())
+}
+
+struct Wait<'a> {
+    request: BackupRequest,
+    progress: Progress,
+    bytes: &'a dyn Fn(&BackupResponse) -> i64,
+    is_blocking: fn(&BackupProblem) -> bool,
+    is_done: &'a dyn Fn(&BackupResponse) -> bool,
+}
+
+impl Wait<'_> {
+    /// Polls through broker restarts, and prints each problem once.
+    async fn run(mut self, cluster: &Cluster, args: &WaitArgs) -> Result<BackupResponse, Failure> {
+        let (timeout, mut healthy_at, mut printed) =
+            (Duration::from_millis(args.stall_timeout_ms), Instant::now(), BTreeSet::new());
+        while healthy_at.elapsed().max(self.progress.stalled_for()) <= timeout {
+            match async { send(&*cluster.any().await?, &self.request).await }.await {
+                Ok(status) if (self.is_done)(&status) => return Ok(status),
+                Ok(status) => {
+                    self.progress.update(u64::try_from((self.bytes)(&status)).unwrap_or(0));
+                    if !status.problems.iter().any(self.is_blocking) {
+                        healthy_at = Instant::now();
+                    }
+                    for BackupProblem { broker_id, summary, detail, .. } in status.problems {
+                        if printed.insert((broker_id, summary.clone())) {
+                            eprintln!("broker {broker_id}: {summary}: {detail}");
+                        }
+                    }
+                }
+                Err(error) if error.is_retriable() => {}
+                Err(error) => return Err(error.into()),
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let waited_ms = args.stall_timeout_ms;
+        Err(Failure::Input(format!(
+            "no progress for {waited_ms} ms\n  the cluster keeps trying; run `ottla doctor` to see why"
+        )))
+    }
+}

@@ -1,0 +1,115 @@
+//! `ottla backup`. `now` and `restore-topic` ask the cluster to act. The other commands access the bucket themselves, so
+//! that they also work when the cluster is lost.
+
+mod cluster_requests;
+mod generations;
+mod progress;
+mod verify;
+
+use archive::{Archive, ArchiveError};
+use bucket::Bucket;
+use clap::{Args, Subcommand};
+use client::Target;
+
+use crate::CLIENT_ID;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::OutputArgs;
+pub(crate) use cluster_requests::status;
+use cluster_requests::{NowArgs, RestoreTopicArgs};
+use generations::DeleteArgs;
+
+const BUCKET_VARIABLE: &str = "OTTLA_BUCKET";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Create a restore point with everything that has been committed so far, and wait for it
+    Now(NowArgs),
+    /// List the generations in the bucket and the times that they can be restored to
+    List {
+        /// List every restore point
+        #[arg(long)]
+        points: bool,
+        #[command(flatten)]
+        bucket: BucketArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Download a restore point and check all of it; exits with 1 if anything is missing or corrupt
+    Verify {
+        /// Verify the newest restore point that is not after this time, such as 2026-03-01T14:30:00Z
+        #[arg(long, value_name = "TIME", default_value = "latest", value_parser = archive::parse_time)]
+        at: i64,
+        /// The generation to verify [default: the cluster's, or the one that a restore would use]
+        #[arg(long, value_name = "NAME")]
+        generation: Option<String>,
+        #[command(flatten)]
+        bucket: BucketArgs,
+    },
+    /// Bring back a deleted topic, or copy a topic as it was at an earlier time, with the same offsets
+    RestoreTopic(RestoreTopicArgs),
+    /// Delete the generation of a finished drill, or of a cluster that no longer exists
+    ///
+    /// Objects that a restored cluster still reads from tiered storage are kept until they expire.
+    Delete {
+        #[command(flatten)]
+        args: DeleteArgs,
+        #[command(flatten)]
+        bucket: BucketArgs,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BucketArgs {
+    /// The bucket; credentials come from this command's environment [default: $OTTLA_BUCKET, then the cluster's
+    /// ottla.bucket]
+    #[arg(long, value_name = "URL")]
+    bucket: Option<String>,
+}
+
+impl BucketArgs {
+    /// Opens the bucket. If the cluster named it, also returns the cluster's generation.
+    async fn open(&self, target: &Target) -> Result<(Archive, Option<String>), Failure> {
+        let given = self.bucket.clone().or_else(|| std::env::var(BUCKET_VARIABLE).ok().filter(|url| !url.is_empty()));
+        let (url, generation) = match given {
+            Some(url) => (url, None),
+            None => {
+                let hint = |error| {
+                    Failure::Input(format!("{error}\n  without a running cluster, name the bucket with --bucket"))
+                };
+                let status = cluster_requests::enabled_status(&target.connect(CLIENT_ID).await.map_err(hint)?).await?;
+                (status.bucket, Some(status.generation).filter(|name| !name.is_empty()))
+            }
+        };
+        Ok((Archive::new(Bucket::open(&url).map_err(ArchiveError::from)?, 0), generation))
+    }
+}
+
+impl From<ArchiveError> for Failure {
+    fn from(error: ArchiveError) -> Failure {
+        Failure::Input(error.to_string())
+    }
+}
+
+pub(crate) async fn run(target: &Target, command: &BackupCommand) -> Outcome {
+    match command {
+        BackupCommand::Now(args) => cluster_requests::now(&target.connect(CLIENT_ID).await?, args).await,
+        BackupCommand::RestoreTopic(args) => {
+            cluster_requests::restore_topic(&target.connect(CLIENT_ID).await?, args).await
+        }
+        BackupCommand::List { points: true, bucket, output } => {
+            generations::list_points(&bucket.open(target).await?.0, *output).await
+        }
+        BackupCommand::List { points: false, bucket, output } => {
+            generations::list(&bucket.open(target).await?.0, *output).await
+        }
+        BackupCommand::Verify { at, generation, bucket } => {
+            let (archive, own) = bucket.open(target).await?;
+            let generation = generation.clone().or(own.filter(|_| *at == archive::LATEST));
+            verify::run(&archive, archive.catalog().await?.select(*at, generation.as_deref())?).await
+        }
+        BackupCommand::Delete { args, bucket } => {
+            let (archive, own) = bucket.open(target).await?;
+            generations::delete(&archive, args, own.as_deref()).await
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Health check of the backup: the age of the newest restore point, and the brokers' problems with the bucket.
+
+use protocol::messages::backup::BackupResponse;
+
+use super::Finding;
+use super::members::duration;
+
+const CHECK: &str = "backup";
+/// A restore point is overdue when it is this much older than two intervals.
+const GRACE_MS: i64 = 60_000;
+
+/// Returns no findings for a cluster that does not use a bucket.
+#[must_use]
+pub fn backup(status: &BackupResponse) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if let Some(bucket) = status.bucket.split('?').next().filter(|bucket| !bucket.is_empty()) {
+        let age_ms = (status.now_ms - status.point_started_ms).max(0);
+        let description = format!("the newest restore point in {bucket} is {} old", duration(age_ms));
+        let remedy = "run `ottla backup now`, which shows the progress of the upload and any problem";
+        findings.push(match status.point_started_ms {
+            0 => Finding::warn(CHECK, format!("this cluster has no restore point in {bucket} yet"), remedy),
+            _ if age_ms > 2 * status.interval_ms + GRACE_MS => Finding::warn(CHECK, description, remedy),
+            _ => Finding::ok(CHECK, description),
+        });
+    }
+    for problem in &status.problems {
+        findings.push(Finding::fail(
+            CHECK,
+            format!("broker {}: {}", problem.broker_id, problem.summary),
+            &problem.detail,
+        ));
+    }
+    if !status.restoring_topics.is_empty() {
+        let description =
+            format!("topics that are unavailable while they are being restored: {}", status.restoring_topics.len());
+        findings.push(Finding::warn(CHECK, description, "wait for the download, or delete the topic to cancel it"));
+    }
+    findings
+}

@@ -1,0 +1,95 @@
+//! The metadata fences stale writers of the backup.
+
+use state::cluster::{
+    BackupChange, BackupCommit, BlockRef, ClusterBackup, ClusterRestore, PartitionBackup, PartitionId, PointTimes,
+};
+
+use super::*;
+
+const PARTITION: PartitionId = PartitionId { topic_id: Uuid([7; 16]), partition: 0 };
+
+fn change(image: &mut Image, change: BackupChange) -> bool {
+    let before = image.clone();
+    let is_applied = image.apply(&Command::ChangeBackup(change)).into_items()[0].is_ok();
+    assert!(is_applied || *image == before, "a rejected command changed the image");
+    let mut reloaded = Image::default();
+    for record in image.records() {
+        reloaded.add_record(serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap()).unwrap();
+    }
+    assert_eq!(reloaded, *image);
+    is_applied
+}
+
+fn backed_up_image() -> Image {
+    let mut image = Image::default();
+    register(&mut image, registration(1, 1, -1)).unwrap();
+    image.apply(&Command::CreateTopics(vec![NewTopic {
+        name: "t".into(),
+        id: PARTITION.topic_id,
+        assignments: vec![vec![1]],
+        ..Default::default()
+    }]));
+    let backup = ClusterBackup { generation: "first".into(), ..Default::default() };
+    let restore = Some(ClusterRestore { point_key: String::new(), imported_records: 0 });
+    let restoring = ClusterBackup { restore, ..backup.clone() };
+    assert!(
+        !change(&mut image, BackupChange::StartGeneration { previous: None, backup: restoring }),
+        "the cluster has topics"
+    );
+    assert!(change(&mut image, BackupChange::StartGeneration { previous: None, backup: backup.clone() }));
+    assert!(!change(&mut image, BackupChange::StartGeneration { previous: None, backup }));
+    image
+}
+
+fn upload() -> BackupCommit {
+    let manifest = Some(BlockRef { key: "slice".into(), position: 0, size_bytes: 1, checksum: 0 });
+    let backup = PartitionBackup { end_offset: 10, manifest, ..Default::default() };
+    BackupCommit {
+        partition: PARTITION,
+        leader_epoch: 0,
+        generation: "first".into(),
+        previous_revision: 0,
+        previous_manifest: None,
+        backup,
+    }
+}
+
+#[test]
+fn an_upload_is_rejected_if_its_basis_has_changed() {
+    let commit = || BackupChange::Commit(Box::new(upload()));
+    let next_generation = ClusterBackup { generation: "second".into(), ..Default::default() };
+    for interference in [
+        Command::RegisterBroker(registration(1, 2, 0)),
+        Command::DeleteTopics(vec![PARTITION.topic_id]),
+        Command::ChangeBackup(commit()),
+        Command::ChangeBackup(BackupChange::Invalidate(vec![PARTITION.topic_id])),
+        Command::ChangeBackup(BackupChange::StartGeneration {
+            previous: Some("first".into()),
+            backup: next_generation,
+        }),
+    ] {
+        let mut image = backed_up_image();
+        assert_eq!(image.apply(&interference).into_items(), [Ok(())]);
+        assert!(!change(&mut image, commit()), "{interference:?}");
+    }
+}
+
+#[test]
+fn an_upload_does_not_undo_a_concurrent_deletion() {
+    let mut image = backed_up_image();
+    assert!(change(
+        &mut image,
+        BackupChange::AdvanceStart { partition: PARTITION, leader_epoch: 0, offset: 4, position: 0 }
+    ));
+    assert!(change(&mut image, BackupChange::Commit(Box::new(upload()))));
+    assert_eq!(**image.partition_backup(PARTITION).unwrap(), PartitionBackup { start_offset: 4, ..upload().backup });
+}
+
+#[test]
+fn a_later_restore_point_fences_an_earlier_one() {
+    let (mut image, times) = (backed_up_image(), PointTimes { started_ms: 1, completed_ms: 2 });
+    let begin = |number| BackupChange::BeginPoint { generation: "first".into(), number };
+    let complete = |number| BackupChange::CompletePoint { generation: "first".into(), number, times };
+    let results = [begin(1), begin(1), begin(2), complete(1), complete(2)].map(|step| change(&mut image, step));
+    assert_eq!(results, [true, false, true, false, true]);
+}

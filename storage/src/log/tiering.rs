@@ -1,0 +1,76 @@
+//! Support for logs that are copied to remote storage: local eviction, and starting a replica at the end of the copy.
+
+use super::PartitionLog;
+use crate::config::LogConfig;
+use crate::error::StorageError;
+use crate::file_io::write_file;
+use crate::mutex::lock;
+use crate::producers::snapshot_path;
+
+/// How much of a tiered log stays on disk. `None` means no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LocalRetention {
+    /// `local.retention.ms`.
+    pub age_ms: Option<u64>,
+    /// `local.retention.bytes`.
+    pub size_bytes: Option<u64>,
+}
+
+impl PartitionLog {
+    /// Replaces [`PartitionLog::apply_retention`] for a tiered log: removes only segments below `uploaded_end_offset`.
+    /// An active segment that exceeds the limits is rolled, so that a later call can remove it.
+    pub fn apply_local_retention(
+        &self,
+        retention: LocalRetention,
+        uploaded_end_offset: i64,
+        now_ms: i64,
+    ) -> Result<usize, StorageError> {
+        if retention.size_bytes.is_some_and(|limit| self.active_segment().1 > limit) {
+            self.roll_if_not_empty(now_ms)?;
+        }
+        let (retention_ms, retention_bytes) = (retention.age_ms, retention.size_bytes);
+        let config = LogConfig { retention_ms, retention_bytes, delete: true, ..LogConfig::clone(&self.config()) };
+        self.apply_retention_below(&config, uploaded_end_offset, now_ms)
+    }
+
+    /// Closes the active segment if it has records. Blocks on disk I/O.
+    pub fn roll_if_not_empty(&self, now_ms: i64) -> Result<(), StorageError> {
+        let mut writer = lock(&self.writer);
+        self.check_open()?;
+        if self.active_segment().1 > 0 {
+            self.roll(&mut writer, now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the base offset and the size of the active segment.
+    pub fn active_segment(&self) -> (i64, u64) {
+        self.segments().last().map_or((0, 0), |active| (active.base_offset(), active.size()))
+    }
+
+    /// Returns the size of the batches below `offset`. If the segment cannot be read there, all of it counts. Blocks on
+    /// disk I/O.
+    pub fn bytes_below(&self, offset: i64) -> u64 {
+        let (segments, is_inside) = (self.segments(), offset < self.log_end_offset());
+        let below = &segments[..segments.partition_point(|segment| segment.base_offset() < offset)];
+        let Some((last, earlier)) = below.split_last() else { return 0 };
+        let position = is_inside.then(|| last.position_of(&*self.shared.disk, &self.shared.map_budget, offset).ok());
+        earlier.iter().map(|segment| segment.size()).sum::<u64>() + position.flatten().unwrap_or_else(|| last.size())
+    }
+
+    /// Encodes the producer state for a replica that starts at `offset`, which must not exceed the last stable offset.
+    /// Once that replica has caught up, it recognizes the same retries as this one.
+    pub fn producer_snapshot_at(&self, offset: i64) -> Vec<u8> {
+        lock(&self.writer).producers.below(offset).encode(None)
+    }
+
+    /// Like [`PartitionLog::reset_to`], and then loads a [`PartitionLog::producer_snapshot_at`] of the same offset.
+    pub fn reset_with_producers(&self, offset: i64, snapshot: &[u8]) -> Result<(), StorageError> {
+        self.reset_to(offset)?;
+        let mut writer = lock(&self.writer);
+        self.check_open()?;
+        let (disk, path) = (&*self.shared.disk, snapshot_path(&self.dir, offset));
+        write_file(disk, &path, snapshot).map_err(StorageError::io("write", &path))?;
+        writer.producers.load(disk, &path).map(drop)
+    }
+}

@@ -1,0 +1,184 @@
+//! Failing buckets, damaged objects and wrong settings.
+
+use client::Cluster;
+use protocol::ErrorCode;
+use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
+use test_support::broker_process::DEADLINE;
+use test_support::fake_s3::Mode;
+use test_support::topics::create_topic;
+
+use crate::fixture::*;
+
+/// Returns the first error of fetching offset 0, and checks that no records come before it.
+async fn fetch_error(cluster: &Cluster, topic: &str) -> ErrorCode {
+    let poll = async {
+        loop {
+            let data = fetch(cluster, 12, &[(topic, 0)]).await.remove(0);
+            assert!(data.records.unwrap().is_empty());
+            if data.error_code.is_error() {
+                return data.error_code;
+            }
+        }
+    };
+    tokio::time::timeout(DEADLINE, poll).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_failing_bucket_is_reported_once_and_delays_nothing_else() {
+    for mode in [Mode::Down, Mode::Hanging, Mode::Denying] {
+        let (store, url) = store();
+        let (broker, cluster) = start(&url, &[FREQUENT_POINTS]).await;
+        create_topic(&cluster, "events", 1, &TIERED).await;
+        create_topic(&cluster, "plain", 1, &[]).await;
+        produce(&cluster, "events", 0, 0..100).await;
+        await_eviction(&broker.address, "events");
+        store.set_mode(mode);
+
+        let (broker, cluster) = connect(broker.restart()).await;
+        produce(&cluster, "plain", 0, 0..100).await;
+        produce(&cluster, "events", 0, 100..300).await;
+        let both = fetch(&cluster, 12, &[("events", 0), ("plain", 0)]).await;
+        assert!(!both[1].records.as_ref().unwrap().is_empty());
+        assert_eq!(fetch_error(&cluster, "events").await, ErrorCode::KAFKA_STORAGE_ERROR);
+        broker.await_line(&["ERROR", "cannot create a restore point"]);
+        assert_fails(&broker.address, "doctor --read-only", "cannot create a restore point");
+        assert_fails(&broker.address, "backup now --stall-timeout-ms 300", "cannot create a restore point");
+        assert_eq!(broker.log().matches("cannot create a restore point").count(), 1);
+        assert_eq!(offset_at(&broker.address, "events", "earliest-local"), Some(100));
+
+        store.set_mode(Mode::Healthy);
+        run(&broker.address, "backup now");
+        assert_records(&cluster, "events", 0..300).await;
+        wait_until("the problems end", || metric(&broker, "ottla_backup_problems") == 0.0);
+    }
+}
+
+#[tokio::test]
+async fn a_consumer_stops_at_a_damaged_object_until_it_is_put_back() {
+    let (store, url) = store();
+    let (mut broker, mut cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "events", 1, &TIERED).await;
+    produce(&cluster, "events", 0, 0..100).await;
+    await_eviction(&broker.address, "events");
+    run(&broker.address, "backup now");
+    let key = first_slice(&store);
+    let intact = store.object(&key).unwrap();
+    let mut flipped = intact.clone();
+    // The first batch's base offset, which the batch's own checksum does not cover.
+    flipped[27] ^= 1;
+    for (end, damaged) in (101..).zip([None, Some(flipped), Some(intact[..100].to_vec())]) {
+        match damaged {
+            Some(content) => store.set_object(&key, content),
+            None => store.remove(&key),
+        }
+        (broker, cluster) = connect(broker.restart()).await;
+        assert_eq!(fetch_error(&cluster, "events").await, ErrorCode::KAFKA_STORAGE_ERROR);
+        assert_fails(&broker.address, "doctor --read-only", key.strip_prefix("backup/").unwrap());
+        assert_fails(&broker.address, "backup verify", "events-0, offsets 0 to");
+        produce(&cluster, "events", 0, end - 1..end).await;
+        await_eviction(&broker.address, "events");
+        store.set_object(&key, intact.clone());
+        assert_records(&cluster, "events", 0..end).await;
+    }
+}
+
+#[tokio::test]
+async fn a_restore_stops_at_a_missing_object_and_resumes() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    for first in [0, 200, 400] {
+        produce(&cluster, "orders", 0, first..first + 200).await;
+        run(&original.address, "backup now");
+    }
+    drop(original);
+    let key = keys(&store, "slices").into_iter().find(|key| key.contains("/0-200-")).unwrap();
+    let (intact, directories) = (store.object(&key).unwrap(), [(); 2].map(|()| tempfile::tempdir().unwrap()));
+    store.remove(&key);
+    let [skipping, repaired] = directories.each_ref().map(|directory| {
+        let log = failed_start(&url, directory.path(), &[RESTORE]);
+        assert!(log.contains("offsets 200 to") && log.contains("ottla.restore.skip.damaged"), "{log}");
+        format!("log.dirs={}", directory.path().display())
+    });
+
+    let (partial, cluster) = start(&url, &[&skipping, "ottla.restore.skip.damaged=true"]).await;
+    partial.await_line(&["ERROR", "records are missing", "first=200"]);
+    assert_records(&cluster, "orders", 400..600).await;
+
+    store.set_object(&key, intact);
+    let (resumed, cluster) = start(&url, &[&repaired]).await;
+    assert_records(&cluster, "orders", 0..600).await;
+    assert!(metric(&resumed, "ottla_bucket_downloaded_bytes_total") < 4.5e6);
+}
+
+#[tokio::test]
+async fn a_lost_object_is_noticed_and_a_full_backup_replaces_it() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..200).await;
+    run(&broker.address, "backup now");
+    store.remove(&first_slice(&store));
+    broker.await_line(&["ERROR", "objects of orders-0", "--full"]);
+    run(&broker.address, "backup now --full");
+    wait_until("the problem ends", || metric(&broker, "ottla_backup_problems") == 0.0);
+    drop(broker);
+    assert!(run("127.0.0.1:1", &format!("backup verify --bucket {url}")).contains("200 records"));
+}
+
+#[tokio::test]
+async fn damaged_shared_objects_and_manifests_are_replaced() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "events", 1, &[("remote.storage.enable", "true")]).await;
+    produce(&cluster, "events", 0, 0..10).await;
+    run(&broker.address, "backup now");
+    keys(&store, "shared").iter().for_each(|key| store.set_object(key, b"damaged".to_vec()));
+    assert_fails(&broker.address, "backup verify", "is corrupt");
+    run(&broker.address, "backup now --full");
+    assert!(run(&broker.address, "backup verify").contains(" 10 records"));
+
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..200).await;
+    run(&broker.address, "backup now");
+    store.set_object(&first_slice(&store), b"damaged".to_vec());
+    let (broker, cluster) = connect(broker.restart()).await;
+    produce(&cluster, "orders", 0, 200..400).await;
+    run(&broker.address, "backup now");
+    assert!(run(&broker.address, "backup verify").contains("410 records"));
+}
+
+#[tokio::test]
+async fn a_wrong_or_removed_bucket_setting_hides_no_tiered_records() {
+    let (store, url) = store();
+    let (mut broker, mut cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "events", 1, &TIERED).await;
+    produce(&cluster, "events", 0, 0..100).await;
+    await_eviction(&broker.address, "events");
+    for (first, wrong, message) in
+        [(100, store.url("typo"), "lacks this cluster's objects"), (300, String::new(), "ottla.bucket is not set")]
+    {
+        (broker, cluster) = connect(broker.restart_with(&[&format!("ottla.bucket={wrong}")])).await;
+        produce(&cluster, "events", 0, first..first + 200).await;
+        broker.await_line(&["ERROR", message]);
+        assert_fails(&broker.address, "doctor --read-only", message);
+        assert_eq!(fetch_error(&cluster, "events").await, ErrorCode::KAFKA_STORAGE_ERROR);
+    }
+    assert!(store.keys().iter().all(|key| key.starts_with("backup/")));
+    let (_broker, cluster) = connect(broker.restart_with(&[&format!("ottla.bucket={url}")])).await;
+    assert_records(&cluster, "events", 0..500).await;
+}
+
+#[test]
+fn invalid_settings_stop_the_start() {
+    let ((_store, url), directory) = (store(), tempfile::tempdir().unwrap());
+    for (url, setting, message) in [
+        (url.as_str(), RESTORE, "there are no restore points"),
+        (url.as_str(), "ottla.restore=2026-03-01T14:30:00", "with its zone"),
+        ("", RESTORE, "ottla.restore needs ottla.bucket"),
+        ("s3://key:hunter2@name", "node.id=1", "ottla.bucket"),
+    ] {
+        let log = failed_start(url, directory.path(), &[setting]);
+        assert!(log.contains(message) && !log.contains("hunter2"), "{log}");
+    }
+}

@@ -1,0 +1,127 @@
+//! Several clusters on one prefix: unrelated ones, drills, successors and copies.
+
+use std::process::Command;
+
+use serde_json::Value;
+use test_support::backup::{TIERED, assert_fails, await_eviction, run, wait_until};
+use test_support::topics::create_topic;
+
+use crate::fixture::*;
+
+fn generations(address: &str) -> Vec<String> {
+    let listed: Vec<Value> = serde_json::from_str(&run(address, "backup list -o json")).unwrap();
+    listed.iter().map(|row| row["generation"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn a_second_cluster_writes_nothing_and_can_still_be_restored() {
+    let (store, url) = store();
+    let (first, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    run(&first.address, "backup now");
+    drop(first);
+    let before = store.keys();
+    let (second, _) = start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await;
+    second.await_line(&["ERROR", "holds the backup of another cluster"]);
+    assert_fails(&second.address, "doctor --read-only", "holds the backup of another cluster");
+    assert_eq!(store.keys(), before);
+    let (_second, cluster) = connect(second.restart_with(&[RESTORE])).await;
+    assert_records(&cluster, "orders", 0..10).await;
+}
+
+#[tokio::test]
+async fn a_drill_changes_nothing_and_is_never_restored_by_accident() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "events", 1, &TIERED).await;
+    produce(&cluster, "events", 0, 0..300).await;
+    await_eviction(&original.address, "events");
+    run(&original.address, "backup now");
+    let before = store.keys();
+
+    let (drill, drill_cluster) = start(&url, &[RESTORE, FREQUENT_POINTS, SHORT_RETENTION]).await;
+    assert!(metric(&drill, "ottla_bucket_downloaded_bytes_total") < 1e6, "tiered records stay in the bucket");
+    produce(&drill_cluster, "events", 0, 300..400).await;
+    await_eviction(&drill.address, "events");
+    assert_records(&drill_cluster, "events", 0..400).await;
+    run(&drill.address, "topic delete events");
+    let [first, second] = &generations(&original.address)[..] else { panic!() };
+    wait_until("the drill has deleted its slices", || keys(&store, &format!("slices/{second}")).is_empty());
+    assert!(before.iter().all(|key| store.object(key).is_some()));
+
+    run(&original.address, "backup now");
+    run(&drill.address, "backup now");
+    drop(drill);
+    let directory = tempfile::tempdir().unwrap();
+    assert!(failed_start(&url, directory.path(), &[RESTORE]).contains("ottla.restore.generation"));
+    assert_fails(&original.address, &format!("backup delete {first} --execute --force"), "running cluster");
+    assert_fails(&original.address, &format!("backup delete {second} --execute"), "--force");
+    let (_restored, cluster) = start(&url, &[RESTORE, &format!("ottla.restore.generation={first}")]).await;
+    run(&original.address, &format!("backup delete {second} --execute --force"));
+    assert!(store.keys().iter().all(|key| !key.contains(second)));
+    assert_records(&cluster, "events", 0..300).await;
+}
+
+#[tokio::test]
+async fn a_successor_keeps_the_tiered_records_that_its_ancestor_deletes() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "events", 1, &TIERED).await;
+    create_topic(&cluster, "plain", 1, &[]).await;
+    for topic in ["events", "plain"] {
+        produce(&cluster, topic, 0, 0..300).await;
+    }
+    await_eviction(&original.address, "events");
+    run(&original.address, "backup now");
+    let (successor, cluster) = start(&url, &[RESTORE, FREQUENT_POINTS, SHORT_RETENTION]).await;
+    run(&successor.address, "backup now");
+    let first = generations(&original.address).remove(0);
+    let inherited = || keys(&store, &format!("slices/{first}")).len();
+    let (count, original) = (inherited(), original.restart_with(&[FREQUENT_POINTS, SHORT_RETENTION]));
+    run(&original.address, "topic delete events");
+    run(&original.address, "topic delete plain");
+    wait_until("the original has deleted slices", || inherited() < count);
+    drop(original);
+    run(&successor.address, &format!("backup delete {first} --execute --force"));
+    assert_records(&cluster, "events", 0..300).await;
+    run(&successor.address, "backup restore-topic plain --as copy");
+    assert_records(&cluster, "copy", 0..300).await;
+    run(&successor.address, "topic delete events");
+    wait_until("the successor has deleted the inherited slices", || inherited() == 0);
+}
+
+#[tokio::test]
+async fn a_rolled_back_data_directory_continues_in_a_new_generation() {
+    let ((_store, url), snapshot) = (store(), tempfile::tempdir().unwrap());
+    let (mut broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..200).await;
+    run(&broker.address, "backup now");
+    broker.stop();
+    assert!(Command::new("cp").arg("-a").arg(broker.data_dir()).arg(snapshot.path()).status().unwrap().success());
+    let (broker, cluster) = connect(broker.restart()).await;
+    produce(&cluster, "orders", 0, 200..400).await;
+    let time = run(&broker.address, "backup now");
+
+    let (broker, cluster) =
+        connect(broker.restart_with(&[&format!("log.dirs={}/data", snapshot.path().display())])).await;
+    broker.await_line(&["WARN", "rolled back or copied"]);
+    run(&broker.address, "backup now");
+    run(&broker.address, &format!("backup restore-topic orders --at {time} --as newer"));
+    assert_records(&cluster, "newer", 0..400).await;
+    let (_restored, cluster) = start(&url, &[RESTORE]).await;
+    assert_records(&cluster, "orders", 0..200).await;
+}
+
+#[tokio::test]
+async fn an_emptied_bucket_gets_a_new_backup() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..200).await;
+    run(&broker.address, "backup now");
+    store.keys().iter().for_each(|key| store.remove(key));
+    run(&broker.address, "backup now");
+    assert!(run(&broker.address, "backup verify").contains("200 records"));
+}

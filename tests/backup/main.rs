@@ -1,0 +1,10 @@
+//! Backup, restore and tiered storage on one node. `tests/cluster/backup.rs` has the tests with several.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod faults;
+mod fixture;
+mod generations;
+mod real_store;
+mod restore;
+mod tiered;

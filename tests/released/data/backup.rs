@@ -1,0 +1,66 @@
+//! The sample of a bucket in format 1, together with the killed broker that wrote it. It has a tiered topic, a tail, a
+//! group and an open transaction.
+
+use std::path::{Path, PathBuf};
+
+use client::Cluster;
+use test_support::backup::{TIERED, await_eviction, broker_command, run, run_with_input};
+use test_support::broker_process::BrokerProcess;
+use test_support::topics::create_topic;
+use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
+
+use super::sample::{pack, unpack};
+
+fn sample() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/backup-samples/0.1.0+2026-12-28/killed")
+}
+
+fn start(directory: &Path, data_dir: &str, restore: &str) -> BrokerProcess {
+    let root = directory.join("sample").display().to_string();
+    let settings = [
+        format!("ottla.bucket=file://{root}/bucket"),
+        format!("log.dirs={root}/{data_dir}"),
+        format!("ottla.restore={restore}"),
+        "offsets.retention.minutes=2147483647".to_owned(),
+    ];
+    BrokerProcess::start_with_command(broker_command(), &settings.each_ref().map(String::as_str))
+}
+
+#[test]
+fn backup_of_a_release_is_restored_and_continued() {
+    for (data_dir, restore) in [("restored", "latest"), ("data", "")] {
+        let directory = tempfile::tempdir().unwrap();
+        unpack(&sample(), directory.path());
+        let broker = start(directory.path(), data_dir, restore);
+        run_with_input(&broker.address, "produce tiered", "c\n");
+        await_eviction(&broker.address, "tiered");
+        assert_eq!(run(&broker.address, "consume tiered --exit-at-end"), "a\nb\nc");
+        assert_eq!(run(&broker.address, "consume plain --group readers -n 1"), "b");
+        run(&broker.address, "backup now");
+        run(&broker.address, "backup verify");
+    }
+}
+
+#[tokio::test]
+#[ignore = "a release makes its samples once"]
+async fn create_backup_sample() {
+    if sample().with_extension("tar.zst").exists() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let mut broker = start(directory.path(), "data", "");
+    let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
+    create_topic(&cluster, "tiered", 1, &TIERED).await;
+    create_topic(&cluster, "plain", 1, &[("retention.ms", "-1")]).await;
+    ["tiered", "plain"]
+        .iter()
+        .for_each(|topic| drop(run_with_input(&broker.address, &format!("produce {topic}"), "a\nb\n")));
+    run(&broker.address, "group reset readers --topic plain:0 --to 1");
+    let mut producer = RawTransactionalProducer::init(&cluster, "open", TransactionProtocol::V2, 60_000).await;
+    assert!(producer.send("plain", 0, &["open"]).await.is_none());
+    await_eviction(&broker.address, "tiered");
+    run(&broker.address, "backup now");
+    broker.crash();
+    std::fs::create_dir_all(sample().parent().unwrap()).unwrap();
+    pack(&directory.path().join("sample"), &sample());
+}
