@@ -332,13 +332,7 @@ impl Loader {
                 self.warnings.push(format!("{}: {problem}; it is ignored", setting.origin))
             }
             Err(problem) => self.problems.push(format!("{}: {problem}", setting.origin)),
-            Ok(value) => {
-                if let Some(reason) = key.default_only
-                    && !key.is_default(&value)
-                {
-                    self.warnings.push(format!("{name}={value} ({}) has no effect: {reason}", setting.origin));
-                    return;
-                }
+            Ok(_) => {
                 self.config.settings.insert(key.name, setting);
             }
         }

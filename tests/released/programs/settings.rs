@@ -60,7 +60,6 @@ fn setting(scope: &str, row: &[String]) -> String {
         attributes.extend(limits(&row[3]));
     }
     attributes.extend((row[4] == "dynamic").then(|| "dynamic".to_owned()));
-    attributes.extend(row[5].contains("Only the default is accepted").then(|| "default-only".to_owned()));
     format!("setting {scope} {}: {}", row[0], attributes.join(" "))
 }
 

@@ -70,7 +70,7 @@ fn topic_row(
     overrides: &BTreeMap<String, String>,
     inherited: Vec<ConfigSynonym>,
 ) -> DescribedConfig {
-    let override_value = overrides.get(key.name).and_then(|text| key.parse_supported(text).ok());
+    let override_value = overrides.get(key.name).and_then(|text| key.parse(text).ok());
     let mut synonyms = Vec::with_capacity(inherited.len() + 1);
     synonyms.extend(override_value.iter().map(|value| synonym(key.name, value, ValueSource::DynamicTopic)));
     synonyms.extend(inherited);
@@ -163,7 +163,7 @@ pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
     let Some(configs) = image.configs(&ConfigResource::DefaultBroker) else { return Vec::new() };
     let describe = |(name, text): (&String, &String)| {
         let key = key_table::broker_key(listener_key(name).unwrap_or(name))?;
-        let value = key.parse_supported(text).ok()?;
+        let value = key.parse(text).ok()?;
         let synonyms = vec![ConfigSynonym {
             name: name.clone().into(),
             ..synonym(key.name, &value, ValueSource::DynamicDefaultBroker)

@@ -28,7 +28,7 @@ pub(crate) fn validate_topic_configs(
     let mut values = broker.topic_values.clone();
     for (name, text) in overrides {
         let key = key_table::topic_key(name).ok_or_else(|| unknown_topic_key(name))?;
-        values.insert(key.name, key.parse_supported(text).map_err(invalid_config)?);
+        values.insert(key.name, key.parse(text).map_err(invalid_config)?);
     }
     if let (Some(Value::Integer(min_lag)), Some(Value::Integer(max_lag))) =
         (values.get("min.compaction.lag.ms"), values.get("max.compaction.lag.ms"))

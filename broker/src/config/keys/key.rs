@@ -24,9 +24,6 @@ pub(crate) struct ConfigKey {
     pub(crate) update: UpdateMode,
     /// For a topic key, the broker keys that provide its default, in order of precedence.
     pub(crate) synonyms: &'static [Synonym],
-    /// If set, only the default value is accepted, and this text explains why. Used for unimplemented keys that Kafka's
-    /// tools expect to see.
-    pub(crate) default_only: Option<&'static str>,
     /// If set, the key has no effect in Ottla, and this text explains why. Used for dynamic keys of Kafka that Ottla
     /// does not need: their values are still accepted, stored and returned by DescribeConfigs.
     pub(crate) no_effect: Option<&'static str>,
@@ -129,7 +126,6 @@ impl ConfigKey {
             check: Check::Any,
             update: UpdateMode::ReadOnly,
             synonyms: &[],
-            default_only: None,
             no_effect: None,
             is_lenient: false,
             doc,
@@ -179,12 +175,6 @@ impl ConfigKey {
         self
     }
 
-    /// Rejects every value except the default, citing `reason`.
-    pub(crate) const fn default_only(mut self, reason: &'static str) -> ConfigKey {
-        self.default_only = Some(reason);
-        self
-    }
-
     /// Accepts every value that Kafka accepts, but marks the key as having no effect, for `reason`.
     pub(crate) const fn no_effect(mut self, reason: &'static str) -> ConfigKey {
         self.no_effect = Some(reason);
@@ -205,24 +195,12 @@ impl ConfigKey {
         Ok(value)
     }
 
-    /// Like [`ConfigKey::parse`], but also rejects values that are not implemented.
-    ///
-    /// # Errors
-    /// The errors of [`ConfigKey::parse`], or the reason that only the default is accepted.
-    pub(crate) fn parse_supported(&self, text: &str) -> Result<Value, String> {
-        let value = self.parse(text)?;
-        match self.default_only {
-            Some(reason) if !self.is_default(&value) => Err(self.invalid(&value, reason)),
-            _ => Ok(value),
-        }
-    }
-
     /// Parses the value of a dynamic config change.
     ///
     /// # Errors
     /// An error message in Kafka's wording.
     pub(in crate::config) fn parse_dynamic(&self, text: &str) -> Result<Value, String> {
-        match self.parse_supported(text)? {
+        match self.parse(text)? {
             Value::Integer(number) if number < 1 && CONNECTION_LIMIT_KEYS.contains(&self.name) => Err(format!(
                 "Invalid {} {number}; it would block all connections, including those needed to revert it",
                 self.name
@@ -238,11 +216,6 @@ impl ConfigKey {
     /// Whether the key can be changed at runtime.
     pub(crate) fn is_dynamic(&self) -> bool {
         self.update != UpdateMode::ReadOnly
-    }
-
-    /// Whether `value` equals the key's default.
-    pub(crate) fn is_default(&self, value: &Value) -> bool {
-        self.default.and_then(|text| self.kind.parse(text).ok()).is_some_and(|default| default == *value)
     }
 
     fn invalid(&self, value: &dyn fmt::Display, reason: &str) -> String {
@@ -429,17 +402,6 @@ mod tests {
         assert_eq!(
             parsed(policy, "Delete"),
             Err("Invalid value Delete for configuration k: String must be one of: compact, delete".into())
-        );
-    }
-
-    #[test]
-    fn default_only_key_rejects_other_values() {
-        let key = ConfigKey::broker("k", ConfigType::Boolean, "false", "").default_only("There is no tiered storage.");
-        assert!(key.parse("true").is_ok());
-        assert!(key.parse_supported("FALSE").is_ok());
-        assert_eq!(
-            key.parse_supported("true"),
-            Err("Invalid value true for configuration k: There is no tiered storage.".into())
         );
     }
 }

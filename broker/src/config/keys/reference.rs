@@ -32,19 +32,13 @@ fn write_table(page: &mut String, keys: impl Iterator<Item = &'static ConfigKey>
             UpdateMode::ReadOnly => "read-only",
             UpdateMode::ClusterWide | UpdateMode::PerBroker | UpdateMode::Topic => "dynamic",
         };
-        let default_only_note = key
-            .default_only
-            .map(|default_only_note| format!(" Only the default is accepted: {default_only_note}."))
-            .unwrap_or_default();
         let lenient_note = if key.is_lenient { " An invalid static value is ignored." } else { "" };
         let description = key
             .no_effect
             .map_or_else(|| key.doc.to_owned(), |reason| format!("Accepted, but has no effect: {reason}."));
         let (name, kind, check) = (key.name, key.kind.name().to_lowercase(), key.check.to_string());
         // Writing to a string cannot fail.
-        let _ = writeln!(
-            page,
-            "| `{name}` | {kind} | {default} | {check} | {update_mode} | {description}{default_only_note}{lenient_note} |"
-        );
+        let _ =
+            writeln!(page, "| `{name}` | {kind} | {default} | {check} | {update_mode} | {description}{lenient_note} |");
     }
 }

@@ -21,6 +21,6 @@ pub fn check_setting(name: &str, value: &str) -> Result<(), String> {
     };
     match key.no_effect {
         Some(reason) => Err(format!("it has no effect: {reason}")),
-        None => key.parse_supported(value).map(drop),
+        None => key.parse(value).map(drop),
     }
 }

@@ -240,7 +240,7 @@ impl BrokerConfig {
         let mut values = self.topic_values.clone();
         for (name, text) in overrides.iter() {
             if let Some(key) = key_table::topic_key(name)
-                && let Ok(value) = key.parse_supported(text)
+                && let Ok(value) = key.parse(text)
             {
                 values.insert(key.name, value);
             }

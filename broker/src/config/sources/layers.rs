@@ -127,7 +127,7 @@ impl Layers {
             derived_defaults.or(key.default).and_then(|text| key.parse(text).ok())
         };
         let broker_value = match key.update {
-            UpdateMode::PerBroker => self.dynamic_broker.get(key.name).and_then(|text| key.parse_supported(text).ok()),
+            UpdateMode::PerBroker => self.dynamic_broker.get(key.name).and_then(|text| key.parse(text).ok()),
             _ => dynamic(&self.dynamic_broker),
         };
         let layers = [
