@@ -184,6 +184,29 @@ const CHECKS: &[CheckSpec] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Default,
     },
+    // `weed` is not in `needs`, because that would fail CI where it cannot be installed. The script reports a skip.
+    CheckSpec {
+        name: "seaweedfs",
+        command: &[
+            "tests/clients/seaweedfs/with-store",
+            "cargo",
+            "test",
+            "--locked",
+            "--workspace",
+            "--no-fail-fast",
+            "--test",
+            "backup",
+            "--test",
+            "stores",
+            "--",
+            "--ignored",
+            "real_store::",
+        ],
+        needs: &["curl", "python3"],
+        budget_s: 240,
+        lane: Lane::Shared,
+        schedule: Schedule::Default,
+    },
     CheckSpec {
         name: "doc",
         command: &["cargo", "test", "--locked", "--workspace", "--doc"],
@@ -363,7 +386,8 @@ fn matches_name(name: &str, word: &str) -> bool {
 
 fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
-    let is_linted = spec.command.starts_with(&["cargo", "test"]) || spec.command.ends_with(&["simulate"]);
+    let runs_cargo_test = spec.command.windows(2).any(|words| words == ["cargo", "test"]);
+    let is_linted = runs_cargo_test || spec.command.ends_with(&["simulate"]);
     let linted = if is_linted { &CLIPPY_ENV[..] } else { &[] };
     // The tests' JVMs are short-lived, so turn off their optimizing compiler: it would cost more CPU time than it
     // saves.
