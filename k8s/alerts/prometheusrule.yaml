@@ -169,3 +169,19 @@ spec:
             severity: warning
           annotations:
             summary: 'A listener certificate expires within two weeks. Replace the file before clients reject it; the broker reloads it without a restart.'
+    - name: kafka-backup
+      rules:
+        - alert: OttlaBackupStale
+          expr: 'ottla_backup_restore_point_age_seconds > 600'
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: 'The newest restore point is more than 10 minutes old, so newer data is not backed up. Run ottla doctor for the cause.'
+        - alert: OttlaBackupProblem
+          expr: 'ottla_backup_problems > 0'
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: 'The broker reports a problem with its backup or bucket. Run ottla doctor for the cause and the remedy.'
