@@ -19,7 +19,7 @@ const chartDirectory = "../chart/ottla"
 // two enable nearly everything, so most values match early.
 var bases = []string{
 	"every-value", "secured", "default", "minikube-node-port", "load-balancer", "existing", "three-outside", "three-secured",
-	"three-sasl", "connect", "pools",
+	"three-sasl", "connect", "pools", "restore",
 }
 
 // generatedSecrets matches certificates, cluster secrets and passwords, which differ on every rendering.
@@ -100,6 +100,9 @@ func TestEverySupportedValueHasAnEffect(t *testing.T) {
 func basesFor(path string) []string {
 	if strings.HasPrefix(path, "kafkaConnect.") || strings.HasPrefix(path, "externalAccess.broker.") {
 		return []string{"connect", "pools"}
+	}
+	if group, _, _ := strings.Cut(path, "."); group == "bucket" || group == "backup" || group == "restore" {
+		return []string{"restore"}
 	}
 	return bases
 }

@@ -202,6 +202,29 @@ persistentVolumeClaimRetentionPolicy:
   whenDeleted: Retain
   whenScaled: Retain
 
+# -- Backup and tiered storage -----------------------------------------------------------------------------------------
+# Setting a bucket enables continuous backup. See docs/backup.md.
+bucket:
+  # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX, or file:///PATH on a volume that all pods share.
+  # Options go in the query: s3://backups/kafka?region=eu-west-1
+  url: ""
+  # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For workload
+  # identity, set serviceAccount.annotations and podLabels instead; see docs/kubernetes.md.
+  existingSecret: ""
+backup:
+  # The time between restore points.
+  intervalSeconds: 60
+  # How long restore points are kept.
+  retentionDays: 7
+# Restores the backup onto empty volumes. A cluster that has data ignores these values.
+restore:
+  # latest, or an RFC 3339 time such as 2026-01-31T12:00:00Z.
+  from: ""
+  # The generation to restore, as shown by `ottla backup list`.
+  generation: ""
+  # Continue past missing or corrupt objects, and lose their records.
+  skipDamaged: false
+
 # -- Pod ---------------------------------------------------------------------------------------------------------------
 podLabels: {}
 podAnnotations: {}
@@ -271,7 +294,7 @@ readinessProbe:
   timeoutSeconds: 3
   failureThreshold: 3
   successThreshold: 1
-# Not needed: /livez also succeeds during log recovery, however long that takes.
+# Not needed: /livez also succeeds during log recovery and a restore, however long they take.
 startupProbe:
   enabled: false
   initialDelaySeconds: 0
@@ -339,8 +362,10 @@ networkPolicy:
   enabled: true
   # If false, only pods with the label <name>-client=true can reach the client and Schema Registry ports.
   allowExternal: true
-  # If false, egress is limited to DNS and the other brokers.
+  # If false, egress is limited to DNS, the other brokers and the bucket.
   allowExternalEgress: true
+  # Egress rules for the bucket. They replace the default, which opens port 443 and the endpoint's port to every address.
+  bucketEgress: []
   extraIngress: []
   extraEgress: []
 metrics:

@@ -26,6 +26,9 @@ broker: { replicaCount: number, minId: number }
 scaleDown: { enabled: flag, lowerReplicationFactor: flag, podLabels: map, podAnnotations: map }
 clusterId: string
 clusterSecret: { enabled: flag, existingSecret: string }
+bucket: { url: string, existingSecret: string }
+backup: { intervalSeconds: number, retentionDays: number }
+restore: { from: string, generation: scalar, skipDamaged: flag }
 kraft:
   clusterId: string
 config: map
@@ -147,6 +150,7 @@ networkPolicy:
   enabled: flag
   allowExternal: flag
   allowExternalEgress: flag
+  bucketEgress: list
   extraIngress: list
   extraEgress: list
 metrics:

@@ -45,6 +45,7 @@ ottla.connect.urls=http://{{ include "ottla.connectName" . }}:8083
 {{- with default (.Values.kraft | default dict).clusterId .Values.clusterId }}
 ottla.cluster.id={{ . }}
 {{- end }}
+{{- include "ottla.bucketProperties" . }}
 {{- include "ottla.userProperties" . }}
 {{- end }}
 

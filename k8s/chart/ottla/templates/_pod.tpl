@@ -74,8 +74,11 @@ env:
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end }}
-{{- if or .Values.extraEnvVarsCM .Values.extraEnvVarsSecret }}
+{{- if or .Values.extraEnvVarsCM .Values.extraEnvVarsSecret .Values.bucket.existingSecret }}
 envFrom:
+  {{- with .Values.bucket.existingSecret }}
+  - secretRef: { name: {{ . }} }
+  {{- end }}
   {{- with .Values.extraEnvVarsCM }}
   - configMapRef: { name: {{ . }} }
   {{- end }}

@@ -129,7 +129,7 @@ on
 {{- $pools := $values.layout.pools -}}
 {{- $problems = concat $problems (include "ottla.problems.cluster" .root | fromJsonArray) (include "ottla.problems.scaling" (first $pools) | fromJsonArray) -}}
 {{- range $pool := $pools -}}
-  {{- range $part := list "pool" "rollout" "external" -}}
+  {{- range $part := list "pool" "rollout" "external" "bucket" "restore" -}}
     {{- $problems = concat $problems (include (printf "ottla.problems.%s" $part) $pool | fromJsonArray) -}}
   {{- end -}}
 {{- end -}}

@@ -55,6 +55,9 @@ spec:
             matchLabels:
               {{- include "ottla.podSelector" . | nindent 14 }}
     {{- end }}
+    {{- with include "ottla.bucketEgress" . }}
+    {{- . | nindent 4 }}
+    {{- end }}
     {{- end }}
     {{- if and .Values.kafkaConnect.enabled (not .Values.networkPolicy.allowExternalEgress) }}
     - to:
