@@ -27,7 +27,9 @@ fn read_alerts_file(file: &str) -> String {
 async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     // A SASL_SSL listener adds the certificate metrics.
     let listeners = "listeners=PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0";
-    let broker = BrokerProcess::start(&[listeners, "ottla.users=alice:a-secret", "authorizer.class.name="]);
+    let directory = tempfile::tempdir().unwrap();
+    let bucket = format!("ottla.bucket=file://{}", directory.path().display());
+    let broker = BrokerProcess::start(&[listeners, &bucket, "ottla.users=alice:a-secret", "authorizer.class.name="]);
     let _activity = generate_activity(&broker).await;
     let exposed = exposed(&scrape(&broker));
     let rules = read_alerts_file("rules.yaml");
