@@ -115,13 +115,18 @@ pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String
     }
     for result in all.iter().filter(|result| result.verdict == Verdict::Flaky) {
         let first = result.log.as_ref().map(|log| log.with_extension(FIRST_ATTEMPT_LOG_SUFFIX)).unwrap_or_default();
-        println!("\n==== {} is flaky; its first try ====\n{}\nlog: {}", result.name, tail(&first), first.display());
+        println!(
+            "\n==== {} is flaky; its first try ====\n{}\nlog: {}",
+            result.name,
+            read_excerpt(&first),
+            first.display()
+        );
     }
     let failures: Vec<&CheckResult> = all.iter().filter(|result| result.is_failure()).collect();
     for result in &failures {
         println!("\n==== {} ====", result.name);
         if let Some(log) = &result.log {
-            println!("{}", tail(log));
+            println!("{}", read_excerpt(log));
             println!("log: {}", log.display());
             println!("reproduce: {}", result.reproduce_command);
         } else {
@@ -152,8 +157,28 @@ fn slowest(all: &[CheckResult]) -> Vec<(String, Duration)> {
     found
 }
 
-fn tail(log: &Path) -> String {
-    let text = fs::read(log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
+fn read_excerpt(log: &Path) -> String {
+    excerpt(&String::from_utf8_lossy(&fs::read(log).unwrap_or_default()))
+}
+
+/// Returns the end of each failed test binary's output, or the end of the log if there is none. With `--no-fail-fast`,
+/// the end of the log usually belongs to a binary that passed.
+fn excerpt(log: &str) -> String {
+    let lines: Vec<&str> = log.lines().collect();
+    let tail_before = |end: usize| lines[end.saturating_sub(TAIL_LINES)..end].join("\n");
+    let failures = (0..lines.len()).filter(|&index| lines[index].starts_with("test result: FAILED"));
+    let tails: Vec<String> = failures.map(tail_before).collect();
+    if tails.is_empty() { tail_before(lines.len()) } else { tails.join("\n...\n") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn excerpt_shows_a_failure_that_passing_tests_follow() {
+        let passing = "test other ... ok\n".repeat(2 * TAIL_LINES);
+        assert_eq!(excerpt(&format!("the reason\ntest result: FAILED. 0 passed\n{passing}")), "the reason");
+        assert!(excerpt(&format!("{passing}error: linking failed\n")).ends_with("ok\nerror: linking failed"));
+    }
 }
