@@ -313,19 +313,11 @@ async fn join_cluster(
     }
     broker.groups().start_existing();
     broker.transactions().start_existing();
-    let shares = Arc::clone(broker.share_partitions().coordinators());
-    shares.spawn_cleanup();
+    broker.share_partitions().coordinators().spawn_cleanup();
     tokio::spawn(resume_dead_letters(Arc::clone(broker.share_partitions()), stopped.clone()));
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
-        tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
-        let (groups, transactions) = (Arc::clone(broker.groups()), Arc::clone(broker.transactions()));
-        tokio::spawn(track_leadership(groups, transactions, shares, cluster.applied_images(), stopped.clone()));
-        tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
-        tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
-        tokio::spawn(automate_replicas(Arc::clone(&cluster), stopped.clone()));
-        tokio::spawn(fence_stray_standalones(Arc::clone(&cluster), stopped.clone()));
-        replication::start(Arc::clone(&cluster), stopped);
+        spawn_cluster_tasks(&broker, &cluster, stopped);
         health.set_blocked_on("the active controller to unfence this broker".to_owned());
         session.unfence(&cluster).await;
         cluster.publish_min_isr().await;
@@ -335,6 +327,19 @@ async fn join_cluster(
         }
     }
     Ok(JoinedBroker { broker, session, stop, kafka_handler })
+}
+
+/// Starts the background tasks that only a broker of a multi-node cluster needs.
+fn spawn_cluster_tasks(broker: &Broker, cluster: &Arc<Cluster>, stopped: watch::Receiver<bool>) {
+    let shares = Arc::clone(broker.share_partitions().coordinators());
+    tokio::spawn(run_image_applier(Arc::clone(cluster), stopped.clone()));
+    let (groups, transactions) = (Arc::clone(broker.groups()), Arc::clone(broker.transactions()));
+    tokio::spawn(track_leadership(groups, transactions, shares, cluster.applied_images(), stopped.clone()));
+    tokio::spawn(metrics::count_elections(Arc::clone(cluster), stopped.clone()));
+    tokio::spawn(replicate_internal_topics(Arc::clone(cluster), stopped.clone()));
+    tokio::spawn(automate_replicas(Arc::clone(cluster), stopped.clone()));
+    tokio::spawn(fence_stray_standalones(Arc::clone(cluster), stopped.clone()));
+    replication::start(Arc::clone(cluster), stopped);
 }
 
 /// Starts the metadata quorum. Meanwhile `/readyz` reports what the quorum is waiting for.

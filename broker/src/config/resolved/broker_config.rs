@@ -212,8 +212,12 @@ impl BrokerConfig {
             topic_values,
             layers,
         };
-        problems.extend(group_config_conflicts(&config.group).into_iter().map(str::to_owned));
-        if problems.is_empty() { Ok(config) } else { Err(problems) }
+        config.unless_invalid(problems)
+    }
+
+    fn unless_invalid(self, mut problems: Vec<String>) -> Result<BrokerConfig, Vec<String>> {
+        problems.extend(group_config_conflicts(&self.group).into_iter().map(str::to_owned));
+        if problems.is_empty() { Ok(self) } else { Err(problems) }
     }
 
     /// `ottla.upgrade.finalize.delay.ms`; `None` means never.
