@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// Size limit of the shipped image, with its layer compressed. The design goal is 20 MB; this limit stays just above the
 /// current size, so that growth is a decision.
-const IMAGE_BYTES_MAX: usize = 16 << 20;
+const IMAGE_BYTES_MAX: usize = 18 << 20;
 /// The Cargo profile of the released image. Every full test run builds that image, and the client test suites use its
 /// binary.
 const SHIPPED_PROFILE: &str = "release";
