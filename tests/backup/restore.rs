@@ -174,7 +174,10 @@ async fn compaction_during_an_outage_brings_no_key_back_and_shrinks_the_backup()
         wait_until("the log is compacted", || original.log().matches("log compacted").count() > passes);
     };
     for _ in 0..6 {
+        let slices = keys(&store, "slices").len();
         write_and_compact(keyed("deleted")).await;
+        // Otherwise the next round may compact these records first, and leave the backup too small to be rewritten.
+        wait_until("the records are in a slice", || keys(&store, "slices").len() > slices);
         run(&original.address, "backup now");
     }
     store.set_mode(Mode::Down);
