@@ -52,6 +52,7 @@ pub(crate) fn await_leaders(pair: &mut BrokerPair, name: &str, partitions: i32) 
             sleep(Duration::from_millis(10));
         }
     }
+    await_published_metadata(&mut pair.kafka);
 }
 
 /// Checks leadership with ListOffsets, because Metadata names a leader before that broker has become leader.
@@ -74,6 +75,38 @@ pub(crate) fn await_deleted(pair: &mut BrokerPair, name: &str) {
         while !topic_id_and_leader_count(side, name).0.is_zero() {
             assert!(Instant::now() < deadline, "{name} was not deleted");
             sleep(Duration::from_millis(10));
+        }
+    }
+    await_published_metadata(&mut pair.kafka);
+}
+
+/// Waits until Kafka's coordinators have the metadata that clients already see. Kafka updates them last, but publishes one
+/// change at a time, so they have it once a later change is visible. A temporary quota serves as that change.
+fn await_published_metadata(kafka: &mut BrokerClient) {
+    use alter_client_quotas::{OpData, RequestedEntityData, RequestedEntryData};
+    let (entity_type, name) = ("client-id", Some("metadata-barrier".to_owned()));
+    let filter =
+        describe_client_quotas::ComponentData { entity_type: entity_type.into(), match_type: 0, r#match: name.clone() };
+    let describe = DescribeClientQuotasRequest { components: vec![filter], strict: true };
+    for remove in [false, true] {
+        let entity = vec![RequestedEntityData { entity_type: entity_type.into(), entity_name: name.clone() }];
+        let ops = vec![OpData { key: "consumer_byte_rate".into(), value: 1e9, remove }];
+        kafka.send(
+            0,
+            1,
+            &AlterClientQuotasRequest { entries: vec![RequestedEntryData { entity, ops }], validate_only: false },
+        );
+        let (altered, deadline) = (kafka.receive::<AlterClientQuotasRequest>(0, 1), Instant::now() + TIMEOUT);
+        loop {
+            kafka.send(0, 1, &describe);
+            let Outcome::Response(response) = kafka.receive::<DescribeClientQuotasRequest>(0, 1) else {
+                panic!("no response")
+            };
+            if response.entries.unwrap_or_default().is_empty() == remove {
+                break;
+            }
+            assert!(Instant::now() < deadline, "the quota did not change: {altered:?}");
+            sleep(Duration::from_millis(2));
         }
     }
 }
