@@ -1,6 +1,7 @@
 """The scenarios. Each gets a release that is not installed yet, and the directory of the previous release's chart."""
 
 import re
+import shutil
 import unittest
 
 from control_plane import manifests_in, wait_for
@@ -99,4 +100,27 @@ def repair(release, _):
     release.succeed("test", "kafka")
 
 
-SCENARIOS = [resize, released_three, released_single, offline_pools, repair, golden]
+def restore(release, _):
+    """A cluster with SASL and ACLs loses every volume, and is restored onto dedicated controllers and brokers."""
+    release.client_settings = f"security.protocol=SASL_PLAINTEXT\n{SASL_CLIENT}"
+    values = {
+        "listeners": {"client": {"protocol": "SASL_PLAINTEXT"}}, "sasl": {"client": {"users": ["admin"], "passwords": "admin-password"}},
+        "bucket": {"url": "file:///mnt"}, "extraVolumeMounts": [{"name": "bucket", "mountPath": "/mnt"}],
+        "extraVolumes": [{"name": "bucket", "persistentVolumeClaim": {"claimName": "bucket"}}], **ACLS}
+    release.install(values={**values, "replicaCount": 3})
+    release.check([1, 2, 3], [1, 2, 3])
+    release.ottla("backup", "now")
+    release.succeed("uninstall", "kafka")
+    wait_for("the pods to stop", lambda: not release.api.request("GET", f"/api/v1/namespaces/{release.namespace}/pods")["items"], 180)
+    for ordinal in range(3):
+        release.api.request("DELETE", f"/api/v1/namespaces/{release.namespace}/persistentvolumeclaims/data-kafka-{ordinal}")
+        shutil.rmtree(release.kubelet.state / "volumes" / f"{release.namespace}.data-kafka-{ordinal}")
+    release.client_pod = "kafka-broker-0"
+    pools = {"controller": {"controllerOnly": True, "replicaCount": 1}, "broker": {"replicaCount": 2}}
+    release.install(values={**values, **pools, "restore": {"from": "latest"}})
+    release.check([100, 101], [1])
+    release.ottla("backup", "now")
+    release.ottla("backup", "verify")
+
+
+SCENARIOS = [resize, released_three, released_single, offline_pools, restore, repair, golden]
