@@ -125,3 +125,16 @@ async fn an_emptied_bucket_gets_a_new_backup() {
     run(&broker.address, "backup now");
     assert!(run(&broker.address, "backup verify").contains("200 records"));
 }
+
+#[tokio::test]
+async fn naming_the_bucket_does_not_allow_deleting_the_running_generation() {
+    let (store, url) = store();
+    let (broker, _) = start(&url, &[]).await;
+    run(&broker.address, "backup now");
+    let generations = keys(&store, "generations");
+    let delete =
+        format!("backup delete {} --execute --force --bucket {url}", generations[0].rsplit('/').next().unwrap());
+    test_support::backup::try_run(&broker.address, &delete, "");
+    assert_eq!(keys(&store, "generations"), generations);
+    run("127.0.0.1:1", &delete);
+}

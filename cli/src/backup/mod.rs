@@ -84,6 +84,12 @@ impl BucketArgs {
     }
 }
 
+/// Returns the generation of the cluster at the bootstrap address, or `None` if it does not respond, as after its loss.
+async fn running_generation(target: &Target) -> Option<String> {
+    let cluster = target.connect(CLIENT_ID).await.ok()?;
+    cluster_requests::enabled_status(&cluster).await.ok().map(|status| status.generation)
+}
+
 impl From<ArchiveError> for Failure {
     fn from(error: ArchiveError) -> Failure {
         Failure::Input(error.to_string())
@@ -109,6 +115,7 @@ pub(crate) async fn run(target: &Target, command: &BackupCommand) -> Outcome {
         }
         BackupCommand::Delete { args, bucket } => {
             let (archive, own) = bucket.open(target).await?;
+            let own = if own.is_some() { own } else { running_generation(target).await };
             generations::delete(&archive, args, own.as_deref()).await
         }
     }
