@@ -24,7 +24,9 @@ async fn a_real_store_meets_the_contract() {
 #[ignore = "needs SeaweedFS"]
 async fn a_wrong_secret_and_a_missing_bucket_are_reported() {
     let url = format!("{}?endpoint={}", store_url(), std::env::var("AWS_ENDPOINT_URL").unwrap());
-    let bucket = open(&url, &[("AWS_ACCESS_KEY_ID", &std::env::var("AWS_ACCESS_KEY_ID").unwrap())]);
+    let key_id = std::env::var("AWS_ACCESS_KEY_ID").unwrap();
+    let bucket =
+        Bucket::open_with(&url, &[("AWS_ACCESS_KEY_ID", &key_id), ("AWS_SECRET_ACCESS_KEY", "hunter2")]).unwrap();
     assert_all_operations_fail(&bucket, ErrorKind::Denied, "SignatureDoesNotMatch").await;
     assert_fails(bucket.put("a", vec![vec![0; 16 << 20].into()]).await, ErrorKind::Denied, "SignatureDoesNotMatch");
     let missing = Bucket::open("s3://no-such-bucket").unwrap();
