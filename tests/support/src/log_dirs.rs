@@ -1,9 +1,10 @@
 //! Sets up several log directories for a broker, and inspects and moves their replicas.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::Cluster;
+use client::{Cluster, Connection};
 use protocol::ErrorCode;
 use protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use protocol::messages::describe_log_dirs::{DescribeLogDirsPartition, DescribeLogDirsResult};
@@ -16,9 +17,20 @@ pub fn log_dirs_setting(dirs: &[&PathBuf]) -> String {
     format!("log.dirs={}", dirs.iter().map(|dir| dir.display().to_string()).collect::<Vec<_>>().join(","))
 }
 
+/// Connects to a broker. One that has just started may be ready before the other brokers list it in their metadata.
+async fn connect(cluster: &Cluster, broker_id: i32) -> Arc<Connection> {
+    let started = Instant::now();
+    while cluster.address(broker_id).is_none() {
+        assert!(started.elapsed() < DEADLINE, "[timeout] the metadata does not list broker {broker_id}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        cluster.topics(Some(&[])).await.expect("a broker responds");
+    }
+    cluster.broker(broker_id).await.expect("the broker is reachable")
+}
+
 /// Describes a broker's directories, in the order of `log.dirs`.
 pub async fn describe(cluster: &Cluster, broker_id: i32) -> Vec<DescribeLogDirsResult> {
-    let connection = cluster.broker(broker_id).await.expect("the broker is reachable");
+    let connection = connect(cluster, broker_id).await;
     connection.send(&DescribeLogDirsRequest { topics: None }).await.expect("the broker responds").results
 }
 
@@ -51,6 +63,6 @@ pub async fn request_move(cluster: &Cluster, broker_id: i32, topic: &str, partit
     let topics = vec![AlterReplicaLogDirTopic { name: topic.to_owned(), partitions: vec![partition] }];
     let request =
         AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path: dir.display().to_string(), topics }] };
-    let connection = cluster.broker(broker_id).await.expect("the broker is reachable");
+    let connection = connect(cluster, broker_id).await;
     connection.send(&request).await.expect("the broker responds").results[0].partitions[0].error_code
 }
