@@ -62,6 +62,25 @@ impl References {
     }
 }
 
+/// Disjoint ranges of offsets, as ends by start. Adjacent ranges are merged, so consecutive slices take one entry.
+#[derive(Default)]
+struct OffsetSet(BTreeMap<i64, i64>);
+
+impl OffsetSet {
+    fn insert(&mut self, Range { mut start, mut end }: Range<i64>) {
+        while let Some((&other_start, &other_end)) = self.0.range(..=end).next_back().filter(|(_, end)| **end >= start)
+        {
+            self.0.remove(&other_start);
+            (start, end) = (start.min(other_start), end.max(other_end));
+        }
+        self.0.insert(start, end);
+    }
+
+    fn contains(&self, offsets: &Range<i64>) -> bool {
+        self.0.range(..=offsets.start).next_back().is_some_and(|(_, end)| *end >= offsets.end)
+    }
+}
+
 /// The generations that were restored or forked from another.
 #[derive(Default)]
 struct Descendants {
@@ -129,7 +148,8 @@ impl Archive {
         Ok(report)
     }
 
-    /// Compares a restore point with a listing, and returns the partitions whose slices cover too few offsets.
+    /// Compares a restore point with a listing, and returns the partitions that have offsets in no slice. It reads no
+    /// slice, so an abandoned upload of the same offsets counts too.
     ///
     /// # Errors
     /// Also if another object of the point is missing.
@@ -140,21 +160,20 @@ impl Archive {
         if let Some(key) = shared_keys.pop_first() {
             return Err(ArchiveError::Missing { key });
         }
-        let mut covered = BTreeMap::<PartitionId, i64>::new();
+        let mut covered = BTreeMap::<PartitionId, OffsetSet>::new();
         let mut count = |object: ObjectInfo| {
             if let Some(slice) = SliceKey::parse(&object.key)
                 && let Some(used) = slices.get(&slice.partition).filter(|used| used.revision == slice.revision)
                 && (used.is_tiered || slice.generation == key.generation)
             {
-                let overlap = slice.offsets.end.min(used.offsets.end) - slice.offsets.start.max(used.offsets.start);
-                *covered.entry(slice.partition).or_default() += overlap.max(0);
+                covered.entry(slice.partition).or_default().insert(slice.offsets);
             }
         };
         for generation in self.point(&key.to_string()).await?.ancestors.iter().chain([&key.generation]) {
             self.bucket().list(&format!("slices/{generation}"), &mut count).await?;
         }
         let is_incomplete = |(id, used): &(PartitionId, UsedSlices)| {
-            covered.get(id).unwrap_or(&0) < &(used.offsets.end - used.offsets.start)
+            !used.offsets.is_empty() && !covered.get(id).is_some_and(|covered| covered.contains(&used.offsets))
         };
         Ok(slices.into_iter().filter(is_incomplete).map(|(id, _)| id).collect())
     }

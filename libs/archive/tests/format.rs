@@ -165,6 +165,25 @@ async fn sweeps_keep_what_retained_points_need_and_finally_nothing_else() {
 }
 
 #[tokio::test]
+async fn a_repeated_upload_does_not_hide_another_missing_slice() {
+    for missing in 0..12 {
+        let (mut writer, mut keys) = (Writer::new(), Vec::new());
+        for _ in 0..12 {
+            writer.append(10).await;
+            keys.push(writer.backup.manifest.clone().unwrap().key);
+        }
+        writer.take_point().await;
+        let (archive, bucket) = (&writer.archive, writer.archive.bucket());
+        let repeated = keys[(missing + 5) % 12].replace(&Uuid::ZERO.to_string(), &Uuid([7; 16]).to_string());
+        bucket.put(&repeated, vec!["abandoned".into()]).await.unwrap();
+        let point = archive.catalog().await.unwrap().newest().unwrap().clone();
+        assert_eq!(archive.find_missing_slices(&point).await.unwrap(), []);
+        bucket.delete(vec![keys[missing].clone()]).await.unwrap();
+        assert_eq!(archive.find_missing_slices(&point).await.unwrap(), [writer.partition], "{missing}");
+    }
+}
+
+#[tokio::test]
 async fn every_changed_byte_and_truncation_of_a_slice_is_detected() {
     let mut writer = Writer::new();
     writer.append(2).await;
