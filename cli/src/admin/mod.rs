@@ -29,11 +29,17 @@ const TIMEOUT_MS: i32 = 20_000;
 
 /// Whether the broker is Ottla. Apache Kafka closes the connection on a request for one of Ottla's own APIs.
 pub(crate) async fn is_ottla(connection: &Connection) -> Result<bool, ClientError> {
+    Ok(max_metadata_version(connection).await?.is_some())
+}
+
+/// The newest `ottla.metadata.version` that the broker supports, or `None` if it is not Ottla.
+pub(crate) async fn max_metadata_version(connection: &Connection) -> Result<Option<i16>, ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
         ..Default::default()
     };
     let features = connection.send(&request).await?.supported_features;
-    Ok(features.iter().any(|feature| feature.name == client::health::METADATA_VERSION_FEATURE))
+    let feature = features.iter().find(|feature| feature.name == client::health::METADATA_VERSION_FEATURE);
+    Ok(feature.map(|feature| feature.max_version))
 }

@@ -51,7 +51,9 @@ struct WaitArgs {
 
 /// Describes the backup. Returns `None` for Apache Kafka and for earlier releases, which would close the connection.
 pub(crate) async fn status(connection: &Connection) -> Result<Option<BackupResponse>, ClientError> {
-    match crate::admin::is_ottla(connection).await? {
+    // The release that added the request also added this version.
+    const METADATA_VERSION: i16 = 3;
+    match crate::admin::max_metadata_version(connection).await? >= Some(METADATA_VERSION) {
         true => send(connection, &BackupRequest::default()).await.map(Some),
         false => Ok(None),
     }

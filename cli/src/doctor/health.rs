@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use client::health::Topology;
 use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, fetch_committed, health};
+use protocol::ErrorCode;
+use protocol::messages::backup::BackupResponse;
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::metadata::MetadataResponse;
 use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
@@ -76,8 +78,16 @@ async fn describe_nodes(connection: &Connection) -> Option<RemoveNodesResponse> 
 pub(super) async fn backup(broker: Option<&ConnectedBroker>, check_timeout: Duration) -> Vec<Finding> {
     let Some(broker) = broker else { return Vec::new() };
     match timeout(check_timeout, crate::backup::status(&broker.connection)).await {
-        Ok(status) => status.ok().flatten().as_ref().map(health::backup).unwrap_or_default(),
+        Ok(status) => backup_findings(status),
         Err(_) => vec![Finding::warn("backup", "the request timed out", "check the broker log")],
+    }
+}
+
+fn backup_findings(status: Result<Option<BackupResponse>, ClientError>) -> Vec<Finding> {
+    match status {
+        Ok(status) => status.as_ref().map(health::backup).unwrap_or_default(),
+        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Vec::new(),
+        Err(error) => vec![Finding::warn("backup", format!("the check failed: {error}"), "check the broker log")],
     }
 }
 
@@ -172,4 +182,17 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<Stri
         gaps.push(format!("consumer lag is partly unknown: {}", partial_queries::unavailable_message(&unavailable)));
     }
     Ok((groups, gaps))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_backup_check_is_a_finding_unless_it_was_not_permitted() {
+        let closed = ClientError::NoAnswer { address: "broker:9092".into(), reason: "it closed the connection".into() };
+        assert_eq!(backup_findings(Err(closed)).len(), 1);
+        let denied = ClientError::check("the backup", ErrorCode::CLUSTER_AUTHORIZATION_FAILED, None);
+        assert!(backup_findings(denied.map(|()| None)).is_empty());
+    }
 }
