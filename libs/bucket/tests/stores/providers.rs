@@ -49,13 +49,17 @@ fn azure(request: &Request) -> Response {
     }
 }
 
-/// Runs each operation and returns the last `Authorization` header.
-async fn exercise(bucket: Bucket, requests: &Receiver<Request>) -> String {
+async fn run_operations(bucket: Bucket) {
     put(&bucket, "a").await.unwrap();
     assert_eq!(bucket.get("a", 8..20).await.unwrap(), "89");
     assert_fails(bucket.get("missing", 0..1).await, ErrorKind::NotFound, "does not exist");
     assert_eq!(keys(&bucket, "").await.unwrap(), ["a"]);
     bucket.delete(vec!["missing".into()]).await.unwrap();
+}
+
+/// Runs each operation and returns the last `Authorization` header.
+async fn exercise(bucket: Bucket, requests: &Receiver<Request>) -> String {
+    run_operations(bucket).await;
     requests.try_iter().last().unwrap().header("authorization").unwrap().to_owned()
 }
 
@@ -79,4 +83,38 @@ async fn azure_works_with_an_account_key_or_workload_identity() {
         ("AZURE_AUTHORITY_HOST", &format!("http://{}", server.address)),
     ];
     assert_eq!(exercise(open(&url("az", &server), &workload_identity), &requests).await, "Bearer t");
+}
+
+#[tokio::test]
+async fn azure_works_with_a_client_secret_or_a_sas_token() {
+    let (server, requests) = recording(azure);
+    let client_secret = [
+        ("AZURE_STORAGE_ACCOUNT_NAME", "account"),
+        ("AZURE_CLIENT_ID", "client"),
+        ("AZURE_TENANT_ID", "tenant"),
+        ("AZURE_CLIENT_SECRET", "hunter2"),
+        ("AZURE_AUTHORITY_HOST", &format!("http://{}", server.address)),
+    ];
+    assert_eq!(exercise(open(&url("az", &server), &client_secret), &requests).await, "Bearer t");
+
+    // The portal shows the token with a leading question mark.
+    let sas_token = [("AZURE_STORAGE_ACCOUNT_NAME", "account"), ("AZURE_STORAGE_SAS_TOKEN", "?sv=2022&sig=hunter2%2B")];
+    run_operations(open(&url("az", &server), &sas_token)).await;
+    let signatures: Vec<_> = requests.try_iter().map(|request| request.parameter("sig")).collect();
+    assert_eq!(signatures, vec![Some("hunter2+".to_owned()); 5]);
+}
+
+#[tokio::test]
+async fn google_works_with_a_service_account_key() {
+    let (server, requests) = recording(google);
+    let private_key = include_str!("../../../../security/tests/tls/stores/key-pkcs1.pem").replace('\n', "\\n");
+    let key = format!(
+        r#"{{"type":"service_account","private_key":"{private_key}","private_key_id":"1","client_email":"a@example.com"}}"#
+    );
+    let file = file_with(&key);
+    for variable in [("GOOGLE_SERVICE_ACCOUNT_KEY", &*key), ("GOOGLE_APPLICATION_CREDENTIALS", file.to_str().unwrap())]
+    {
+        let authorization = exercise(open(&url("gs", &server), &[variable]), &requests).await;
+        assert_eq!(authorization.strip_prefix("Bearer ").unwrap().split('.').count(), 3, "a self-signed JWT");
+    }
 }
