@@ -8,6 +8,7 @@ use test_support::binary_under_test::ottla_path;
 
 use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
+use crate::share_groups::{self, ShareWorkload};
 use crate::test_cluster::TestCluster;
 
 /// The environment variable that is set when the test re-runs inside its network namespace. It names a file that the
@@ -129,4 +130,22 @@ async fn one_way_partition_does_not_stall_producers() {
     }
     (1..=3).for_each(|id| nodes.stop(id));
     check_replicas(&nodes, TOPIC, PARTITIONS);
+}
+
+/// Members can still reach the deposed leader, which must not deliver the records that its successor hands out.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn share_group_loses_nothing_when_a_leader_is_partitioned() {
+    if !enter_namespace("network_partition::share_group_loses_nothing_when_a_leader_is_partitioned") {
+        return;
+    }
+    let nodes = TestCluster::in_subnet(SUBNET, 3, broker_command).start_all(3, share_groups::SETTINGS);
+    let mut workload = ShareWorkload::start(&nodes).await;
+    for id in 1..=3 {
+        workload.await_recovery(&nodes).await;
+        set_outbound_peer_traffic(id, false);
+        nodes.until_leader_replaced(id, share_groups::TOPIC).await;
+        set_outbound_peer_traffic(id, true);
+    }
+    workload.await_recovery(&nodes).await;
+    workload.finish(&nodes).await;
 }

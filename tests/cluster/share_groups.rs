@@ -1,4 +1,4 @@
-//! Share consumers with a dead-letter queue on three nodes, while each node is killed in turn.
+//! Share consumers with a dead-letter queue on three nodes that are killed, paused and restarted.
 //!
 //! The history must show that no record is lost, that no two members held a record at once, that no record is delivered
 //! after its confirmed acceptance or rejection, and that exactly the rejected records reach the dead-letter queue.
@@ -12,13 +12,14 @@ use client::{AcknowledgeType, Cluster, Consumer, ShareConsumer, StartOffset, Top
 use serde_json::Value;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::DEADLINE;
+use test_support::seeds::env_number;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::load::Load;
 use crate::test_cluster::{TestCluster, create_topic};
 
-const TOPIC: &str = "jobs";
+pub(crate) const TOPIC: &str = "jobs";
 const PARTITIONS: i32 = 3;
 /// With a single partition, the queue is on another broker than two of the three share partitions.
 const QUEUE: &str = "dlq.jobs";
@@ -27,10 +28,11 @@ const CONSUMERS: usize = 4;
 const PROCESSING_TIME: Duration = Duration::from_millis(3);
 /// Three partitions per internal topic, so that every broker is a coordinator. The high delivery limit keeps failovers
 /// from archiving a record.
-const SETTINGS: &[&str] = &[
+pub(crate) const SETTINGS: &[&str] = &[
     "offsets.topic.num.partitions=3",
     "share.coordinator.state.topic.num.partitions=3",
     "group.share.delivery.count.limit=10",
+    "leader.imbalance.check.interval.seconds=1",
     "group.share.heartbeat.interval.ms=200",
     "group.share.min.heartbeat.interval.ms=200",
 ];
@@ -139,9 +141,9 @@ async fn await_progress(history: &Mutex<History>, consumers: &mut JoinSet<()>) {
     wait_until(consumers, has_progressed).await;
 }
 
-fn run(cluster: &Cluster, line: &str) -> Result<String, String> {
+fn run(bootstrap: &str, line: &str) -> Result<String, String> {
     let mut command = ottla();
-    command.args(line.split(' ')).arg("--bootstrap-server").arg(cluster.address(1).unwrap());
+    command.args(line.split(' ')).args(["--bootstrap-server", bootstrap]);
     let output = run_to_completion(command, "");
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into()).ok_or(format!("{output:?}"))
 }
@@ -158,58 +160,117 @@ async fn read_queue(cluster: &Cluster) -> BTreeSet<(RecordId, Option<Bytes>)> {
     found
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn share_group_loses_nothing_when_any_node_is_killed() {
-    let mut nodes = TestCluster::start(3, SETTINGS);
-    let cluster = nodes.client().await;
-    create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
-    create_topic(&cluster, QUEUE, 1, 3).await;
-    nodes.until_in_sync(1, TOPIC).await;
-    for line in [
-        "group reset workers --share --topic jobs --to earliest",
-        "kafka-configs --alter --topic dlq.jobs --add-config errors.deadletterqueue.group.enable=true",
-        "kafka-configs --alter --group workers --add-config \
-         errors.deadletterqueue.topic.name=dlq.jobs,errors.deadletterqueue.copy.record.enable=true",
-    ] {
-        run(&cluster, line).unwrap();
+/// Producers and share consumers that run while a test injects faults.
+pub(crate) struct ShareWorkload {
+    cluster: Cluster,
+    load: Load,
+    history: Arc<Mutex<History>>,
+    consumers: JoinSet<()>,
+}
+
+impl ShareWorkload {
+    /// The nodes must have [`SETTINGS`].
+    pub(crate) async fn start(nodes: &TestCluster) -> ShareWorkload {
+        let cluster = nodes.client().await;
+        create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
+        create_topic(&cluster, QUEUE, 1, 3).await;
+        nodes.until_in_sync(1, TOPIC).await;
+        for line in [
+            "group reset workers --share --topic jobs --to earliest",
+            "kafka-configs --alter --topic dlq.jobs --add-config errors.deadletterqueue.group.enable=true",
+            "kafka-configs --alter --group workers --add-config \
+             errors.deadletterqueue.topic.name=dlq.jobs,errors.deadletterqueue.copy.record.enable=true",
+        ] {
+            run(&nodes.bootstrap, line).unwrap();
+        }
+        let (load, history, mut consumers) =
+            (Load::start(&cluster, TOPIC, PARTITIONS).await, Arc::<Mutex<History>>::default(), JoinSet::new());
+        for _ in 0..CONSUMERS {
+            consumers.spawn(consume(cluster.clone(), Arc::clone(&history)));
+        }
+        ShareWorkload { cluster, load, history, consumers }
     }
 
-    let (load, history, mut consumers) =
-        (Load::start(&cluster, TOPIC, PARTITIONS).await, Arc::<Mutex<History>>::default(), JoinSet::new());
-    for _ in 0..CONSUMERS {
-        consumers.spawn(consume(cluster.clone(), Arc::clone(&history)));
-    }
-    await_progress(&history, &mut consumers).await;
-    for id in 1..=3 {
+    /// Waits until the group makes progress and all replicas are in sync.
+    pub(crate) async fn await_recovery(&mut self, nodes: &TestCluster) {
+        await_progress(&self.history, &mut self.consumers).await;
         for topic in [TOPIC, QUEUE, "__consumer_offsets", "__share_group_state"] {
             nodes.until_in_sync(1, topic).await;
         }
+    }
+
+    /// Stops the producers, waits until the group has finished every record, and checks the history.
+    pub(crate) async fn finish(self, nodes: &TestCluster) {
+        let ShareWorkload { cluster, load, history, mut consumers } = self;
+        load.stop().await;
+        let partitions: Vec<_> = (0..PARTITIONS).map(|index| TopicPartition::new(TOPIC, index)).collect();
+        let ends = list_offsets(&cluster, &partitions, StartOffset::Latest).await.unwrap();
+        let is_finished = || {
+            let group: Value = serde_json::from_str(&run(&nodes.bootstrap, "group describe workers -o json")?).unwrap();
+            let is_done = |position: &Value| position["lag"] == 0 && position["deliveries"]["in_flight"] == 0;
+            if !group["positions"].as_array().unwrap().iter().all(is_done) {
+                return Err(format!("records are unfinished: {group}"));
+            }
+            let history = history.lock().unwrap();
+            let is_verdict = |delivery: &Delivery| delivery.verdict != AcknowledgeType::Release;
+            let is_decided = |id: &RecordId| history.get(id).is_some_and(|all| all.iter().any(is_verdict));
+            let mut all = ends.iter().flat_map(|(key, end)| (0..*end).map(|offset| (key.partition, offset)));
+            all.find(|id| !is_decided(id)).map_or(Ok(()), |id| Err(format!("{id:?} was lost")))
+        };
+        wait_until(&mut consumers, is_finished).await;
+
+        let (queue, history) = (read_queue(&cluster).await, history.lock().unwrap());
+        history.iter().for_each(|(id, deliveries)| check(*id, deliveries));
+        let rejected = history.iter().filter(|((_, offset), _)| offset % 5 == 0);
+        let rejected: BTreeSet<_> = rejected.map(|(id, deliveries)| (*id, deliveries[0].value.clone())).collect();
+        let difference = rejected.symmetric_difference(&queue).next();
+        assert_eq!(difference, None, "the dead-letter queue differs from the rejections");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn share_group_loses_nothing_when_any_node_is_killed() {
+    let mut nodes = TestCluster::start(3, SETTINGS);
+    let mut workload = ShareWorkload::start(&nodes).await;
+    for id in 1..=3 {
+        workload.await_recovery(&nodes).await;
         nodes.kill(id);
-        await_progress(&history, &mut consumers).await;
+        await_progress(&workload.history, &mut workload.consumers).await;
         nodes.restart_all();
     }
-    load.stop().await;
+    workload.finish(&nodes).await;
+}
 
-    let partitions: Vec<_> = (0..PARTITIONS).map(|index| TopicPartition::new(TOPIC, index)).collect();
-    let ends = list_offsets(&cluster, &partitions, StartOffset::Latest).await.unwrap();
-    let is_finished = || {
-        let group: Value = serde_json::from_str(&run(&cluster, "group describe workers -o json")?).unwrap();
-        let is_done = |position: &Value| position["lag"] == 0 && position["deliveries"]["in_flight"] == 0;
-        if !group["positions"].as_array().unwrap().iter().all(is_done) {
-            return Err(format!("records are unfinished: {group}"));
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// The node resumes with locks that its successor has handed out again.
+    PauseUntilFailover,
+    ControlledShutdown,
+    KillAll,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn share_group_loses_nothing_when_nodes_pause_restart_or_all_crash() {
+    let seed = env_number("OTTLA_SEED").unwrap_or(1);
+    let mut faults = [Fault::PauseUntilFailover, Fault::ControlledShutdown, Fault::KillAll];
+    let (mut random, mut nodes) = (fastrand::Rng::with_seed(seed), TestCluster::start(3, SETTINGS));
+    random.shuffle(&mut faults);
+    let mut workload = ShareWorkload::start(&nodes).await;
+    workload.await_recovery(&nodes).await;
+    for fault in faults {
+        let id = random.i32(1..=3);
+        eprintln!("OTTLA_SEED={seed}: {fault:?}, node {id}");
+        match fault {
+            Fault::PauseUntilFailover => {
+                nodes.up[&id].pause();
+                nodes.until_leader_replaced(id, TOPIC).await;
+                nodes.up[&id].resume();
+            }
+            Fault::ControlledShutdown => nodes.stop(id),
+            Fault::KillAll => (1..=3).for_each(|id| nodes.kill(id)),
         }
-        let history = history.lock().unwrap();
-        let is_decided = |id: &RecordId| {
-            history.get(id).is_some_and(|all| all.iter().any(|delivery| delivery.verdict != AcknowledgeType::Release))
-        };
-        let mut all = ends.iter().flat_map(|(key, end)| (0..*end).map(|offset| (key.partition, offset)));
-        all.find(|id| !is_decided(id)).map_or(Ok(()), |id| Err(format!("{id:?} was lost")))
-    };
-    wait_until(&mut consumers, is_finished).await;
-
-    let (queue, history) = (read_queue(&cluster).await, history.lock().unwrap());
-    history.iter().for_each(|(id, deliveries)| check(*id, deliveries));
-    let rejected = history.iter().filter(|((_, offset), _)| offset % 5 == 0);
-    let rejected: BTreeSet<_> = rejected.map(|(id, deliveries)| (*id, deliveries[0].value.clone())).collect();
-    assert_eq!(rejected.symmetric_difference(&queue).next(), None, "the dead-letter queue differs from the rejections");
+        nodes.restart_all();
+        workload.await_recovery(&nodes).await;
+    }
+    workload.finish(&nodes).await;
 }
