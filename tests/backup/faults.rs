@@ -182,3 +182,45 @@ fn invalid_settings_stop_the_start() {
         assert!(log.contains(message) && !log.contains("hunter2"), "{log}");
     }
 }
+
+const EXPIRING: [(&str, &str); 2] = [("retention.ms", "1"), ("segment.bytes", "1048576")];
+
+#[tokio::test]
+async fn retention_waits_until_the_records_are_in_a_restore_point() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &EXPIRING).await;
+    run(&broker.address, "backup now");
+    store.set_mode(Mode::Down);
+    produce(&cluster, "orders", 0, 0..250).await;
+    // A retention check rolls an expired active segment, so its last file shows that one has run.
+    let rolled = broker.data_dir().join("orders-0/00000000000000000250.log");
+    wait_until("retention has been checked", || rolled.exists());
+    let (broker, cluster) = connect(broker.restart()).await;
+    assert_records(&cluster, "orders", 0..250).await;
+
+    store.set_mode(Mode::Healthy);
+    wait_until("the records expire", || offset_at(&broker.address, "orders", "earliest") == Some(250));
+    assert!(!broker.log().contains("missing from the backup"));
+    drop(broker);
+    assert!(run("127.0.0.1:1", &format!("backup verify --bucket {url}")).contains("250 records"));
+}
+
+#[tokio::test]
+async fn retention_stops_waiting_for_the_bucket_when_space_is_short() {
+    let volume = rustix::fs::statvfs(std::env::temp_dir()).unwrap();
+    let left_bytes = (volume.f_blocks * volume.f_frsize / 16).min(2 << 30);
+    let reserve = format!("ottla.log.reserve.bytes={}", (volume.f_bavail * volume.f_frsize).saturating_sub(left_bytes));
+    for limit in ["ottla.log.retention.total.bytes=4194304", &reserve] {
+        let (store, url) = store();
+        store.set_mode(Mode::Down);
+        let (broker, cluster) = start(&url, &[limit]).await;
+        create_topic(&cluster, "kept", 1, &EXPIRING[1..]).await;
+        create_topic(&cluster, "expiring", 1, &EXPIRING).await;
+        produce(&cluster, "kept", 0, 0..250).await;
+        // These records are newer, so the size limit by itself would delete the others first.
+        produce(&cluster, "expiring", 0, 1000..1400).await;
+        broker.await_line(&["WARN", "missing from the backup", "expiring-0", "from=0"]);
+        assert_records(&cluster, "kept", 0..250).await;
+    }
+}

@@ -84,6 +84,7 @@ impl Participant {
         match step {
             Step::Prepare => {
                 self.led_partitions(None)?;
+                self.uploader.cluster.partitions().all().iter().for_each(|replica| replica.on_restore_point_started());
                 self.transactions.await_commits().await.map_err(stuck_commit)?;
             }
             Step::PauseCommits => {

@@ -97,6 +97,10 @@ impl Partitions {
         let changed =
             image.changed_backups(before).into_iter().filter_map(|id| self.get_open(id.topic_id, id.partition));
         changed.for_each(|partition| partition.apply_backup_state(image));
+        let newest_point = |image: &Image| image.backup().and_then(|backup| backup.newest_point);
+        if newest_point(image).is_some() && newest_point(image) != newest_point(before) {
+            self.all().iter().for_each(|partition| partition.on_restore_point_completed());
+        }
         let restored = before
             .topic_restores()
             .map(|(id, _)| *id)

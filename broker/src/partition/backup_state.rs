@@ -25,6 +25,10 @@ struct Fields {
     uploaded: Option<Arc<PartitionBackup>>,
     /// Set if the topic has `remote.storage.enable`.
     local_retention: Option<LocalRetention>,
+    /// The high watermark when the latest attempt at a restore point started.
+    point_start_offset: i64,
+    /// The records below this offset are in a restore point. It is 0 until this broker has seen one complete.
+    restorable_end_offset: i64,
     compaction_pauses: u32,
     is_compacting: bool,
 }
@@ -102,10 +106,36 @@ impl Partition {
         self.tier().map_or(0, |tier| tier.end_offset)
     }
 
-    /// Removes the segments that exceed the topic's retention, or its local retention. Blocks on the disk.
+    /// Called on every replica before the leader notes its end for a restore point.
+    pub(crate) fn on_restore_point_started(&self) {
+        let high_watermark = self.high_watermark();
+        lock(&self.backup.fields).point_start_offset = high_watermark;
+    }
+
+    pub(super) fn on_restore_point_completed(&self) {
+        let mut fields = lock(&self.backup.fields);
+        fields.restorable_end_offset = fields.point_start_offset;
+    }
+
+    /// Whether the cluster has a bucket in which this partition belongs.
+    pub(super) fn has_backup(&self) -> bool {
+        self.shared.remote.get().is_some() && self.is_backed_up()
+    }
+
+    /// The offset from which records may be missing from the bucket, or `None` if the partition has no backup.
+    pub(super) fn uploaded_end_offset(&self) -> Option<i64> {
+        let fields = lock(&self.backup.fields);
+        let slices_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
+        self.has_backup().then(|| slices_end_offset.max(fields.restorable_end_offset))
+    }
+
+    /// Removes the segments that exceed the topic's retention, or its local retention. With a backup, it keeps those
+    /// that are not in a restore point or in tiered storage yet. Blocks on the disk.
     pub(super) fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
-        let Some(retention) = lock(&self.backup.fields).local_retention else {
-            return self.log().apply_retention(now_ms);
+        let local_retention = lock(&self.backup.fields).local_retention;
+        let Some(retention) = local_retention else {
+            let end_offset = if self.has_backup() { lock(&self.backup.fields).restorable_end_offset } else { i64::MAX };
+            return self.log().apply_retention_below(&self.log().config(), end_offset, now_ms);
         };
         if self.is_leader() && self.log_start_offset() > self.log().log_start_offset() {
             self.log().advance_log_start_offset(self.log_start_offset(), now_ms)?;
@@ -126,7 +156,7 @@ impl Partition {
         throttler: &dyn Throttler,
     ) -> Result<Option<CompactionStats>, StorageError> {
         let mut limits = CompactionLimits::NONE;
-        if self.shared.remote.get().is_some() && self.is_backed_up() {
+        if self.has_backup() {
             let end_offset = self.last_stable_offset();
             let mut fields = lock(&self.backup.fields);
             if fields.compaction_pauses > 0 {

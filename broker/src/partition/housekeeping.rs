@@ -51,7 +51,7 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<Local
                 apply_retention(&worker, &own_dir, now_ms);
             }
             let limit_bytes = own_dir.logs_limit_bytes(&worker.config());
-            own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes);
+            own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes, now_ms);
             if own_dir.log_dir.next_removal().is_some() {
                 own_dir.remove_deleted();
             }

@@ -1,6 +1,9 @@
 //! `ottla.log.retention.total.bytes`: a size limit for all logs of a directory. The oldest segments are deleted first,
 //! regardless of their partition. Tiered topics go before all others, because evicting their segments loses nothing.
 //!
+//! With a backup, retention keeps expired records until they are in a restore point. That wait ends here when space
+//! runs short, so that a failing bucket neither blocks producers nor displaces records that have not expired.
+//!
 //! Each append decrements a counter of the bytes left under the limit, so segment sizes need to be summed only when
 //! that counter runs out.
 
@@ -14,9 +17,8 @@ use storage::{ClosedSegment, StorageError};
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
-use super::Partition;
+use super::{DiskSpace, Partition};
 use crate::clock::wall_ms;
-
 use crate::mutex::lock;
 
 /// While the logs cannot be brought under the total size limit, the limit is checked again after this many appended
@@ -30,9 +32,10 @@ pub(crate) struct TotalRetention {
     /// The bytes that may be appended before the next check; negative once a check has been requested.
     left_bytes: AtomicI64,
     check_requested: Notify,
-    /// Rate limits for the "limit exceeded" and "deletion failed" messages.
+    /// Rate limits for the "limit exceeded", "deletion failed" and "not backed up" messages.
     limit_exceeded_log: LogRateLimit,
     failure_log: LogRateLimit,
+    backup_gap_log: LogRateLimit,
 }
 
 impl Default for TotalRetention {
@@ -45,6 +48,7 @@ impl Default for TotalRetention {
             check_requested,
             limit_exceeded_log: LogRateLimit::default(),
             failure_log: LogRateLimit::default(),
+            backup_gap_log: LogRateLimit::default(),
         }
     }
 }
@@ -73,8 +77,10 @@ impl TotalRetention {
 
     /// Deletes closed segments, oldest first across all logs, until the total is within `limit_bytes`. Tiered topics
     /// also keep part of the volume free. Linear in the number of segments. Blocks on the disk.
-    pub(super) fn apply(&self, partitions: &[Arc<Partition>], limit_bytes: Option<u64>) {
-        if limit_bytes.is_none() && !partitions.iter().any(|partition| partition.is_tiering_enabled()) {
+    pub(super) fn apply(&self, partitions: &[Arc<Partition>], limit_bytes: Option<u64>, now_ms: i64) {
+        let uses_bucket = |partition: &&Arc<Partition>| partition.has_backup() || partition.is_tiering_enabled();
+        let space = partitions.iter().find(uses_bucket).map(|partition| &partition.dir().space);
+        if limit_bytes.is_none() && space.is_none() {
             self.left_bytes.store(i64::MAX, Ordering::Release);
             return;
         }
@@ -84,6 +90,13 @@ impl TotalRetention {
         // Records that are waiting for their upload never cause other topics to lose theirs.
         let mut total_bytes = size_bytes(&others);
         let tiered_left_bytes = self.evict(&tiered, limit_bytes.saturating_sub(total_bytes));
+        if total_bytes > limit_bytes || space.is_some_and(DiskSpace::is_scarce) {
+            others
+                .iter()
+                .filter(|partition| partition.has_backup())
+                .for_each(|partition| self.expire(partition, now_ms));
+            total_bytes = size_bytes(&others);
+        }
         if total_bytes > limit_bytes {
             let (segments, freed_bytes) = self.delete_oldest(&others, total_bytes - limit_bytes);
             total_bytes = total_bytes.saturating_sub(freed_bytes);
@@ -97,7 +110,9 @@ impl TotalRetention {
                 );
             }
         }
-        let left_bytes = limit_bytes.saturating_sub(total_bytes).min(tiered_left_bytes).max(RECHECK_BYTES);
+        let headroom_bytes = space.map_or(u64::MAX, |space| space.tiered_headroom_bytes().max(0).unsigned_abs());
+        let left_bytes = limit_bytes.saturating_sub(total_bytes).min(tiered_left_bytes).min(headroom_bytes);
+        let left_bytes = left_bytes.max(RECHECK_BYTES);
         self.left_bytes.store(i64::try_from(left_bytes).unwrap_or(i64::MAX), Ordering::Release);
         if total_bytes > limit_bytes && self.limit_exceeded_log.is_due(Instant::now()) {
             warn!(
@@ -106,6 +121,28 @@ impl TotalRetention {
                 "total log size exceeds ottla.log.retention.total.bytes, and only active segments, internal topics \
                  and topics without delete in cleanup.policy remain; lower segment.bytes or segment.ms, add delete \
                  to cleanup.policy, delete topics, or raise the limit"
+            );
+        }
+    }
+
+    /// Applies the topic's retention without waiting for a restore point.
+    fn expire(&self, partition: &Partition, now_ms: i64) {
+        // The periodic retention check reports a failure.
+        if partition.log().apply_retention(now_ms).is_ok_and(|segments| segments > 0) {
+            self.report_backup_gap(partition);
+        }
+    }
+
+    /// Logs a warning if the segments that were just deleted may not have reached the bucket.
+    fn report_backup_gap(&self, partition: &Partition) {
+        let log_start_offset = partition.log().log_start_offset();
+        if let Some(offset) = partition.uploaded_end_offset().filter(|offset| *offset < log_start_offset)
+            && self.backup_gap_log.is_due(Instant::now())
+        {
+            warn!(
+                %partition, from = offset, to = log_start_offset,
+                "deleted records that may be missing from the backup: the disk is nearly full or the logs exceed \
+                 ottla.log.retention.total.bytes; run `ottla doctor` to check the backup, or expand the volume"
             );
         }
     }
@@ -164,6 +201,7 @@ impl TotalRetention {
                         drop(segments.drain(..delete_counts));
                         count += delete_counts;
                         freed_bytes += bytes;
+                        self.report_backup_gap(partition);
                     }
                     Err(error) => {
                         // Give up on this log's segments, and free the space from other logs instead.
@@ -276,7 +314,7 @@ mod tests {
         /// Applies a total limit of `batches` batches and returns the log start offsets.
         fn apply_limit(&self, batches: u64) -> Vec<i64> {
             let limit_bytes = batches * batch(0).len() as u64;
-            self.dir.total_retention.apply(&self.partitions, Some(limit_bytes));
+            self.dir.total_retention.apply(&self.partitions, Some(limit_bytes), 1_000);
             self.partitions.iter().map(|partition| partition.log_start_offset()).collect()
         }
     }
@@ -353,17 +391,17 @@ mod tests {
             tokio::select! { biased; () = total.check_requested() => true, () = std::future::ready(()) => false }
         };
         assert!(is_check_requested().await, "a check is requested at startup");
-        total.apply(&[], None);
+        total.apply(&[], None, 0);
         total.record_append(usize::MAX / 4);
         assert!(!is_check_requested().await, "no budget is set");
-        total.apply(&[], Some(2 * RECHECK_BYTES));
+        total.apply(&[], Some(2 * RECHECK_BYTES), 0);
         total.record_append(2 * RECHECK_BYTES as usize);
         assert!(!is_check_requested().await, "the budget is reached but not exceeded");
         total.record_append(1);
         assert!(is_check_requested().await);
         total.record_append(1_000);
         assert!(!is_check_requested().await, "a check was already requested");
-        total.apply(&[], Some(1));
+        total.apply(&[], Some(1), 0);
         total.record_append(RECHECK_BYTES as usize);
         assert!(!is_check_requested().await, "an unattainable budget is not rechecked on every append");
         total.record_append(1);

@@ -63,7 +63,7 @@ impl PartitionLog {
     }
 
     /// Applies the retention limits of `config`, but keeps the segments with records at or after `end_offset`.
-    pub(super) fn apply_retention_below(
+    pub fn apply_retention_below(
         &self,
         config: &LogConfig,
         end_offset: i64,
