@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::{Batch, Codec};
+use state::cluster::SHARE_STATE_TOPIC;
 use storage::{AppendError, AppendOrigin, LogAppendInfo, PartitionLog, TransactionCheck};
 use tokio::sync::oneshot;
 
@@ -301,10 +302,14 @@ impl Partition {
         write: impl FnOnce(&PartitionLog) -> Result<LogAppendInfo, AppendError> + Send + 'static,
     ) -> Result<oneshot::Receiver<DurabilityResult>, AppendError> {
         let partition = Arc::clone(self);
-        let appended = disk_pool::run(WriterClass::Coordinators, move || {
-            append(&partition, size_bytes, leader_epoch, AckCondition::COMMITTED_AND_FLUSHED, write)
-        })
-        .await;
+        let append = move || append(&partition, size_bytes, leader_epoch, AckCondition::COMMITTED_AND_FLUSHED, write);
+        // Every fetch of a share consumer waits for such an append, so it avoids the thread handoff if it can. Other
+        // coordinators must not: a write that stalls their thread could hold up a heartbeat response.
+        let permit = (self.topic() == SHARE_STATE_TOPIC).then(InlineWritePermit::try_acquire).flatten();
+        let appended = match permit.filter(|_| self.log().can_append_without_blocking(size_bytes)) {
+            Some(_permit) => Ok(append()),
+            None => disk_pool::run(WriterClass::Coordinators, append).await,
+        };
         match appended {
             Ok(Ok((_, Some(receiver)))) => Ok(receiver),
             Ok(Err(AppendRejection::Log(error))) => Err(error),
