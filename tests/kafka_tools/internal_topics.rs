@@ -19,7 +19,13 @@ fn internal_topic_formatters_match_kafka() {
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     };
-    let broker = ToolBroker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
+    let broker = ToolBroker::start(&[
+        "broker",
+        "--set",
+        "offsets.topic.num.partitions=1",
+        "--set",
+        "share.coordinator.state.topic.num.partitions=1",
+    ]);
     let run = |tool: &str, arguments: &str, input: &str| {
         let output = run_tool(tool, &command_lines::split_args(arguments, &broker.address), input);
         assert_eq!(output.code, 0, "{output:?}");
@@ -27,6 +33,8 @@ fn internal_topic_formatters_match_kafka() {
     run("kafka-console-producer", "@ --topic t", "a\nb\n");
     run("kafka-console-consumer", "@ --topic t --group g --from-beginning --max-messages 2", "");
     run("kafka-consumer-groups", "@ --group g --topic t --delete-offsets", "");
+    run("kafka-share-groups", "@ --group s --topic t --reset-offsets --to-earliest --execute", "");
+    run("kafka-console-share-consumer", "@ --topic t --group s --max-messages 1 --release", "");
     let parse_key = "--reader-property parse.key=true";
     run("kafka-console-producer", &format!("@ --topic tx {parse_key}"), TRANSACTION_RECORD);
     run(
@@ -57,7 +65,11 @@ fn internal_topic_formatters_match_kafka() {
             all += &compare(&format!("--topic {topic} --formatter org.apache.kafka.tools.consumer.{formatter}"));
         }
     }
-    for part in [r#""value":null}"#, r#""protocolType":"consumer""#, r#""clientTransactionVersion":2"#] {
+    let formatter = "org.apache.kafka.tools.consumer.group.share.ShareGroupStateMessageFormatter";
+    all += &compare(&format!("--topic __share_group_state --formatter {formatter}"));
+    for part in
+        [r#""value":null}"#, r#""protocolType":"consumer""#, r#""clientTransactionVersion":2"#, r#""deliveryCount":1"#]
+    {
         assert!(all.contains(part), "{part} in {all}");
     }
     for formatter in ["DefaultMessageFormatter", "LoggingMessageFormatter", "NoOpMessageFormatter"] {

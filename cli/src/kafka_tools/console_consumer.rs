@@ -31,7 +31,8 @@ pub(crate) const FLAGS: &[Flag] = &[
     value(
         "formatter",
         "class",
-        "Built-in formatter: Default-, Logging-, NoOp-, Offsets-, GroupMetadata- or TransactionLogMessageFormatter",
+        "Built-in formatter: Default-, Logging-, NoOp-, Offsets-, GroupMetadata-, ShareGroupState- or \
+         TransactionLogMessageFormatter",
     ),
     value(
         "formatter-property",
