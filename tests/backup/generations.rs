@@ -31,6 +31,30 @@ async fn a_second_cluster_writes_nothing_and_can_still_be_restored() {
 }
 
 #[tokio::test]
+async fn clusters_that_started_on_one_prefix_at_the_same_time_are_reported() {
+    let (store, url) = store();
+    let ((broker, _), (other, _)) =
+        (start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await, start(&store.url("other"), &[]).await);
+    run(&broker.address, "backup now");
+    run(&other.address, "backup now");
+    let generation = generations(&other.address).remove(0);
+    drop(other);
+    // The other cluster's objects appear after this one has found the prefix empty.
+    let (points, rest): (Vec<_>, Vec<_>) =
+        store.keys().into_iter().filter(|key| key.starts_with("other/")).partition(|key| key.contains("/points/"));
+    for key in rest.iter().chain(&points) {
+        store.set_object(&key.replacen("other/", "backup/", 1), store.object(key).unwrap());
+    }
+    broker.await_line(&["ERROR", "also holds the backup of another cluster", &generation]);
+    assert_fails(&broker.address, "doctor --read-only", "also holds the backup of another cluster");
+    run(&broker.address, "backup now");
+    assert_eq!(generations(&broker.address).len(), 2);
+
+    run(&broker.address, &format!("backup delete {generation} --execute --force"));
+    wait_until("the problem ends", || metric(&broker, "ottla_backup_problems") == 0.0);
+}
+
+#[tokio::test]
 async fn a_drill_changes_nothing_and_is_never_restored_by_accident() {
     let (store, url) = store();
     let (original, cluster) = start(&url, &[]).await;
@@ -52,6 +76,7 @@ async fn a_drill_changes_nothing_and_is_never_restored_by_accident() {
 
     run(&original.address, "backup now");
     run(&drill.address, "backup now");
+    assert!(!drill.log().contains("another cluster"));
     drop(drill);
     let directory = tempfile::tempdir().unwrap();
     assert!(failed_start(&url, directory.path(), &[RESTORE]).contains("ottla.restore.generation"));

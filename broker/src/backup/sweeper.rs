@@ -1,9 +1,10 @@
-//! Periodically deletes expired objects, and checks that those of the newest restore point exist.
+//! Periodically deletes expired objects, and checks that those of the newest restore point exist and that no unrelated
+//! cluster uses the prefix.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::PointKey;
+use archive::{PointKey, format_time};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
@@ -26,7 +27,9 @@ pub(super) async fn run(backup: Arc<Backup>) {
         sleep(config.interval.min(interval)).await;
         let now_ms = expiry_clock.trusted_time(clock.now()).wall_ms;
         if !backup.is_coordinator() {
-            [Activity::Sweep, Activity::Audit].into_iter().for_each(|activity| problems.clear(activity, ""));
+            [Activity::Sweep, Activity::Audit, Activity::PrefixCheck]
+                .into_iter()
+                .for_each(|activity| problems.clear(activity, ""));
             due = Instant::now();
         } else if Instant::now() >= due && problems.is_uploading() {
             let swept = sweep(&backup, now_ms).await;
@@ -37,7 +40,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
     }
 }
 
-/// Returns whether the sweep ran and found the backup complete.
+/// Returns whether the sweep ran and found no problem.
 async fn sweep(backup: &Backup, now_ms: i64) -> Result<bool, BackupError> {
     let (archive, image) = (&backup.remote.archive, backup.cluster.image());
     let Some(state) = image.backup().filter(|state| state.newest_point.is_some()) else { return Ok(false) };
@@ -46,6 +49,10 @@ async fn sweep(backup: &Backup, now_ms: i64) -> Result<bool, BackupError> {
         return Ok(false);
     }
     let Some(newest) = catalog.points(&state.generation).last() else { return Ok(false) };
+    // A cluster does not start a backup beside another's restore points, but two may have started at the same time.
+    let prefix_check =
+        archive.find_unrelated(&catalog, &state.generation).await?.map(describe_other_cluster).map_or(Ok(()), Err);
+    backup.remote.problems.record(Activity::PrefixCheck, &prefix_check);
     let audited = audit(backup, newest).await?.map_or(Ok(()), Err);
     backup.remote.problems.record(Activity::Audit, &audited);
     // Older points may be the only complete ones, or the source of a topic that is being restored.
@@ -61,7 +68,16 @@ async fn sweep(backup: &Backup, now_ms: i64) -> Result<bool, BackupError> {
             "deleted expired objects from the bucket"
         );
     }
-    Ok(true)
+    Ok(prefix_check.is_ok())
+}
+
+fn describe_other_cluster(newest: &PointKey) -> String {
+    format!(
+        "generation {} was last written at {}, so a restore needs ottla.restore.generation; give one of the clusters \
+         another prefix, and remove its generation with `ottla backup delete`",
+        newest.generation,
+        format_time(newest.time_ms)
+    )
 }
 
 /// Describes what the restore point lacks, if anything.

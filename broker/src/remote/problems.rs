@@ -23,6 +23,7 @@ pub(crate) enum Activity {
     Restore,
     Sweep,
     Audit,
+    PrefixCheck,
 }
 
 impl Activity {
@@ -35,6 +36,7 @@ impl Activity {
             Activity::Restore => "cannot restore from the backup",
             Activity::Sweep => "cannot delete expired objects",
             Activity::Audit => "the newest restore point is incomplete",
+            Activity::PrefixCheck => "the bucket's prefix also holds the backup of another cluster",
         }
     }
 }

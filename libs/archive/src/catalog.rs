@@ -33,6 +33,32 @@ impl Archive {
         self.get_small(&generation_key(name)).await
     }
 
+    /// Returns the ancestors of a generation, oldest first. If its description is damaged, a restore point supplies them.
+    pub(crate) async fn ancestors(&self, catalog: &Catalog, generation: &str) -> Result<Vec<String>, ArchiveError> {
+        match (self.generation(generation).await, catalog.points(generation).last()) {
+            (Err(error), Some(newest)) if error.is_damage() => Ok(self.point(&newest.to_string()).await?.ancestors),
+            (Err(error), None) if error.is_damage() => Ok(Vec::new()),
+            (description, _) => Ok(description?.ancestors),
+        }
+    }
+
+    /// Returns the newest restore point of a generation that does not descend from the same first one as `generation`.
+    pub async fn find_unrelated<'a>(
+        &self,
+        catalog: &'a Catalog,
+        generation: &str,
+    ) -> Result<Option<&'a PointKey>, ArchiveError> {
+        let first_of = async |name: &str| {
+            Ok::<_, ArchiveError>(self.ancestors(catalog, name).await?.into_iter().next().unwrap_or(name.to_owned()))
+        };
+        for (name, points) in &catalog.generations {
+            if name != generation && !points.is_empty() && first_of(name).await? != first_of(generation).await? {
+                return Ok(points.last());
+            }
+        }
+        Ok(None)
+    }
+
     /// Removes the description of a generation that has no other objects.
     pub async fn remove_unused_generation(&self, name: &str) -> Result<(), ArchiveError> {
         Ok(self.bucket().delete(vec![generation_key(name)]).await?)

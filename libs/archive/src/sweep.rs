@@ -195,14 +195,6 @@ impl Archive {
         Ok(())
     }
 
-    async fn ancestors(&self, catalog: &Catalog, generation: &str) -> Result<Vec<String>, ArchiveError> {
-        match (self.generation(generation).await, catalog.points(generation).last()) {
-            (Err(error), Some(newest)) if error.is_damage() => Ok(self.point(&newest.to_string()).await?.ancestors),
-            (Err(error), None) if error.is_damage() => Ok(Vec::new()),
-            (description, _) => Ok(description?.ancestors),
-        }
-    }
-
     async fn descendants(&self, catalog: &Catalog, generation: &str, now_ms: i64) -> Result<Descendants, ArchiveError> {
         let mut descendants = Descendants::default();
         for (name, points) in &catalog.generations {
