@@ -175,6 +175,7 @@ fn invalid_settings_stop_the_start() {
     for (url, setting, message) in [
         (url.as_str(), RESTORE, "there are no restore points"),
         (url.as_str(), "ottla.restore=2026-03-01T14:30:00", "with its zone"),
+        (&format!("file://{}/backup-1", directory.path().display()), "node.id=1", "inside the data directory"),
         ("", RESTORE, "ottla.restore needs ottla.bucket"),
         ("s3://key:hunter2@name", "node.id=1", "ottla.bucket"),
     ] {
@@ -223,4 +224,41 @@ async fn retention_stops_waiting_for_the_bucket_when_space_is_short() {
         broker.await_line(&["WARN", "missing from the backup", "expiring-0", "from=0"]);
         assert_records(&cluster, "kept", 0..250).await;
     }
+}
+
+#[tokio::test]
+async fn an_emptied_bucket_is_logged_and_gets_a_new_backup() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..200).await;
+    run(&broker.address, "backup now");
+    store.keys().iter().for_each(|key| store.remove(key));
+    run(&broker.address, "backup now");
+    broker.await_line(&["WARN", "lacks the earlier restore points"]);
+    assert!(run(&broker.address, "backup verify").contains("200 records"));
+}
+
+#[tokio::test]
+async fn a_damaged_newest_point_stops_a_restore_until_an_earlier_one_is_chosen() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    let earlier = format!("ottla.restore={}", run(&original.address, "backup now"));
+    let before = store.keys();
+    produce(&cluster, "orders", 0, 10..20).await;
+    run(&original.address, "backup now");
+    drop(original);
+    let directory = tempfile::tempdir().unwrap();
+    // First the point's partition table is damaged, and then the point itself.
+    for kind in ["shared", "points"] {
+        let added = keys(&store, kind).into_iter().filter(|key| !before.contains(key));
+        added.for_each(|key| store.set_object(&key, b"damaged".to_vec()));
+        let log = failed_start(&url, &directory.path().join(kind), &[RESTORE]);
+        assert!(log.contains("is corrupt") && log.contains("set ottla.restore to an earlier time"), "{log}");
+    }
+    let (_restored, cluster) =
+        start(&url, &[&earlier, &format!("log.dirs={}/shared", directory.path().display())]).await;
+    assert_records(&cluster, "orders", 0..10).await;
 }

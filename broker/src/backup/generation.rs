@@ -79,7 +79,15 @@ impl Backup {
                 format_time(newest.time_ms)
             )));
         }
-        self.start_generation(previous, ClusterBackup::default()).await
+        let generation = self.start_generation(previous.clone(), ClusterBackup::default()).await?;
+        if let Some(previous) = previous {
+            warn!(
+                %bucket, previous,
+                "the bucket lacks the earlier restore points; starting a new backup; if ottla.bucket has not changed, \
+                 find out what deleted the objects"
+            );
+        }
+        Ok(generation)
     }
 
     /// Names `backup`, describes it in the bucket, and makes it the successor of `previous`.

@@ -20,7 +20,22 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), BrokerError> {
     for (position, first) in all.iter().enumerate() {
         all[position + 1..].iter().try_for_each(|second| check_pair(first, second, paths))?;
     }
+    if let Some(bucket) = config.backup.bucket.as_deref().and_then(bucket::directory_of) {
+        all.iter().try_for_each(|dir| reject_nested_bucket(&bucket, dir))?;
+    }
     paths.iter().try_for_each(|path| reject_foreign_data_dir(config, path))
+}
+
+/// A bucket in a data directory is lost with it, and a name such as `backup-1` would be deleted as a stray partition.
+fn reject_nested_bucket(bucket: &Path, dir: &Path) -> Result<(), BrokerError> {
+    if !real_path(bucket).starts_with(real_path(dir)) {
+        return Ok(());
+    }
+    Err(BrokerError::Config(format!(
+        "ottla.bucket is invalid: {} is inside the data directory {}; choose a directory on another disk",
+        bucket.display(),
+        dir.display()
+    )))
 }
 
 fn check_pair(first: &PathBuf, second: &PathBuf, log_dirs: &[PathBuf]) -> Result<(), BrokerError> {

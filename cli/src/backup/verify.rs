@@ -43,5 +43,7 @@ pub(super) async fn run(archive: &Archive, key: &PointKey) -> Outcome {
             "{name} is damaged\n  put the objects back, or run `ottla backup now --full` to upload the local logs again"
         )));
     }
-    print_line(&format!("{name} is intact: {} topics, {records} records, {}", names.len(), size(bytes)))
+    let count = |count: i64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let (topics, records) = (count(names.len() as i64, "topic"), count(records, "record"));
+    print_line(&format!("{name} is intact: {topics}, {records}, {}", size(bytes)))
 }

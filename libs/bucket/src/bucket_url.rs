@@ -42,6 +42,14 @@ pub fn check_url(url: &str) -> Result<(), String> {
     BucketUrl::parse(url).map(drop)
 }
 
+/// Returns the directory of a `file://` URL.
+pub fn directory_of(url: &str) -> Option<PathBuf> {
+    match BucketUrl::parse(url).ok()?.location {
+        Location::Directory(path) => Some(path),
+        Location::Cloud(_) => None,
+    }
+}
+
 impl BucketUrl {
     pub(crate) fn parse(url: &str) -> Result<BucketUrl, String> {
         let (base, query) = url.split_once('?').unwrap_or((url, ""));

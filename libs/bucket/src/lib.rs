@@ -17,6 +17,6 @@ mod memory;
 mod store;
 
 pub use bucket::{Bucket, RequestCounts};
-pub use bucket_url::check_url;
+pub use bucket_url::{check_url, directory_of};
 pub use error::{BucketError, ErrorKind};
 pub use store::ObjectInfo;

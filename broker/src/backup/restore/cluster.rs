@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use archive::{LATEST, format_time};
+use archive::{ArchiveError, LATEST, format_time};
 use client::health::size;
 use state::cluster::{BackupChange, ClusterBackup, ClusterRestore, Image, MetadataVersion, Record};
 use tokio::time::{Instant, sleep, timeout};
@@ -36,7 +36,17 @@ pub(crate) async fn restored_cluster_id(remote: &RemoteStorage, config: &BackupC
         let key = selected.or_else(|error| catalog.newest().ok_or(error))?;
         remote.archive.point(&key.to_string()).await
     };
-    find.await.map(|point| point.cluster_id).map_err(|error| failure(remote, &error.into()))
+    find.await.map(|point| point.cluster_id).map_err(|error| failure(remote, &unreadable_point(error)))
+}
+
+/// Adds the remedy if a restore point is damaged. Falling back to an earlier one would lose records unasked.
+fn unreadable_point(error: ArchiveError) -> BackupError {
+    if !error.is_damage() {
+        return error.into();
+    }
+    BackupError::Permanent(format!(
+        "{error}; put the object back, or set ottla.restore to an earlier time from `ottla backup list --points`"
+    ))
 }
 
 fn failure(remote: &RemoteStorage, error: &BackupError) -> String {
@@ -125,10 +135,10 @@ impl Backup {
         let (archive, config) = (&self.remote.archive, self.cluster.config().backup.clone());
         let catalog = archive.catalog().await?;
         let key = catalog.select(config.restore_time_ms.unwrap_or(LATEST), config.restore_generation.as_deref())?;
-        let point = archive.point(&key.to_string()).await?;
+        let point = archive.point(&key.to_string()).await.map_err(unreadable_point)?;
         // Fail while the cluster is still new, so that the operator can choose another point.
-        archive.metadata(&point).await?;
-        archive.partitions(&point).await?;
+        archive.metadata(&point).await.map_err(unreadable_point)?;
+        archive.partitions(&point).await.map_err(unreadable_point)?;
         report("all brokers to start, so that the restore can place replicas on them".to_owned());
         self.await_brokers().await;
         if !is_new(&self.cluster.image()) {
