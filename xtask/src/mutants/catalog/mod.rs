@@ -1,8 +1,9 @@
 //! The mutants and the tests that must catch them. There is one file per crate, plus files for compaction,
-//! transactions, follower logs, the journal, producer state, authorization and authentication.
+//! transactions, follower logs, the journal, producer state, authorization, authentication and backup.
 
 mod authn;
 mod authz;
+mod backup;
 mod broker;
 mod compaction;
 mod follower;
@@ -34,5 +35,5 @@ pub(super) struct Mutant {
 pub(super) fn all() -> impl Iterator<Item = &'static Mutant> {
     let crates = [protocol::MUTANTS, storage::MUTANTS, state::MUTANTS, raft::MUTANTS, broker::MUTANTS];
     let logs = [compaction::MUTANTS, follower::MUTANTS, journal::MUTANTS, producers::MUTANTS, transactions::MUTANTS];
-    crates.into_iter().chain(logs).chain([authz::MUTANTS, authn::MUTANTS]).flatten()
+    crates.into_iter().chain(logs).chain([authz::MUTANTS, authn::MUTANTS, backup::MUTANTS]).flatten()
 }
