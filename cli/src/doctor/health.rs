@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_failed_backup_check_is_a_finding_unless_it_was_not_permitted() {
-        let closed = ClientError::NoAnswer { address: "broker:9092".into(), reason: "it closed the connection".into() };
+        let closed = ClientError::NoAnswer { address: "broker:9092".into(), reason: "it closed the connection" };
         assert_eq!(backup_findings(Err(closed)).len(), 1);
         let denied = ClientError::check("the backup", ErrorCode::CLUSTER_AUTHORIZATION_FAILED, None);
         assert!(backup_findings(denied.map(|()| None)).is_empty());
