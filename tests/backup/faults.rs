@@ -227,19 +227,6 @@ async fn retention_stops_waiting_for_the_bucket_when_space_is_short() {
 }
 
 #[tokio::test]
-async fn an_emptied_bucket_is_logged_and_gets_a_new_backup() {
-    let (store, url) = store();
-    let (broker, cluster) = start(&url, &[]).await;
-    create_topic(&cluster, "orders", 1, &[]).await;
-    produce(&cluster, "orders", 0, 0..200).await;
-    run(&broker.address, "backup now");
-    store.keys().iter().for_each(|key| store.remove(key));
-    run(&broker.address, "backup now");
-    broker.await_line(&["WARN", "lacks the earlier restore points"]);
-    assert!(run(&broker.address, "backup verify").contains("200 records"));
-}
-
-#[tokio::test]
 async fn a_damaged_newest_point_stops_a_restore_until_an_earlier_one_is_chosen() {
     let (store, url) = store();
     let (original, cluster) = start(&url, &[]).await;

@@ -148,6 +148,7 @@ async fn an_emptied_bucket_gets_a_new_backup() {
     run(&broker.address, "backup now");
     store.keys().iter().for_each(|key| store.remove(key));
     run(&broker.address, "backup now");
+    broker.await_line(&["WARN", "lacks the earlier restore points"]);
     assert!(run(&broker.address, "backup verify").contains("200 records"));
 }
 
