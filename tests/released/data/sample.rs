@@ -9,8 +9,9 @@ use std::sync::Arc;
 use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
 use test_support::broker_process::BrokerProcess;
+use test_support::clock_shim::ShiftedClock;
 use test_support::journal_power_loss::erase_journaled_records;
-use test_support::topics::{create_topic, send_once};
+use test_support::topics::{create_topic, read_values, send_once};
 
 use super::state_listing::{self, list_state};
 use super::{
@@ -30,20 +31,6 @@ const SETTINGS: [&str; 4] = [
     "log.cleaner.backoff.ms=20",
     "ottla.log.journal.bytes=1048576",
 ];
-
-/// A preload library that moves the clock 75 years ahead while a sample is created. Otherwise the sample's offsets,
-/// transactions and producers would have expired by the time a later test opens it.
-const CLOCK_SHIM_SOURCE: &str = r"
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-
-int clock_gettime(clockid_t clock, struct timespec *now) {
-    int result = syscall(SYS_clock_gettime, clock, now);
-    if (result == 0 && clock == CLOCK_REALTIME) now->tv_sec += 75L * 31557600;
-    return result;
-}
-";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
@@ -81,40 +68,42 @@ async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
     } else {
         let topic_partition = TopicPartition::new(IDEMPOTENT_TOPIC, 0);
         let batches = state_listing::read_batches(&cluster.any().await.unwrap(), &topic_partition, 0).await;
-        stored.extend(write_through_journal(&broker, &cluster).await);
-        stored.sort();
+        write_through_journal(&broker, &cluster).await;
         broker.crash();
         append_torn_batch(&broker.data_dir().join(topic_partition.to_string()), &batches[0]);
         assert!(erase_journaled_records(&broker.data_dir()) > 0, "the sample must depend on its journal; try again");
     }
     pack(&broker.data_dir(), &sample);
-    fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
 
     // The release must be able to read its own sample.
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
-    assert_same_state(&stored, &list_state(&cluster).await, &sample);
+    let found = list_state(&cluster).await;
+    if shutdown_kind == KILLED {
+        // Listing this topic before the kill would give the broker time to empty its journal.
+        assert_eq!(read_values(&cluster, JOURNALED_TOPIC, 0).await.last().unwrap(), "in the journal");
+        stored.extend(found.iter().filter(|line| line.contains(JOURNALED_TOPIC)).cloned());
+        stored.sort();
+    }
+    assert_same_state(&stored, &found, &sample);
+    fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
 }
 
-/// Writes records that are durable only in the journal for the next second, and returns their topic's listing.
-async fn write_through_journal(broker: &BrokerProcess, cluster: &Cluster) -> Vec<String> {
+/// Writes records that are durable only in the journal for the next second.
+async fn write_through_journal(broker: &BrokerProcess, cluster: &Cluster) {
     create_topic(cluster, JOURNALED_TOPIC, 1, &[("retention.ms", "-1")]).await;
+    // A log's first write creates its files, and so never uses the journal.
+    send_once(cluster, JOURNALED_TOPIC, b"first").await.unwrap();
     for _ in (0..JOURNAL_WRITES_MAX).take_while(|_| !broker.log().contains("journal created")) {
         send_once(cluster, JOURNALED_TOPIC, b"before the journal").await.unwrap();
     }
     send_once(cluster, JOURNALED_TOPIC, b"in the journal").await.unwrap();
-    let mut lines = state_listing::topic_lines(cluster, &cluster.topic(JOURNALED_TOPIC).await.unwrap()).await;
-    lines.sort();
-    lines.dedup();
-    lines
 }
 
+/// Builds a preload library that moves the clock 75 years ahead while a sample is created. Otherwise the sample's
+/// offsets, transactions and producers would have expired by the time a later test opens it.
 pub(super) fn build_clock_shim(directory: &Path) -> PathBuf {
-    let (source, library) = (directory.join("clock.c"), directory.join("clock.so"));
-    fs::write(&source, CLOCK_SHIM_SOURCE).unwrap();
-    let status = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status().unwrap();
-    assert!(status.success());
-    library
+    ShiftedClock::build(directory, 75 * 365).library
 }
 
 /// Appends half a batch to a log, as a power failure could.

@@ -15,6 +15,8 @@ pub mod backup;
 pub mod binary_under_test;
 #[cfg(feature = "process")]
 pub mod broker_process;
+#[cfg(feature = "process")]
+pub mod clock_shim;
 #[cfg(feature = "storage")]
 pub mod compaction_model;
 #[cfg(feature = "fake-s3")]
