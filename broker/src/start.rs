@@ -304,6 +304,9 @@ async fn join_cluster(
     health.attach(&broker);
     health.enter(Phase::Recovering);
     let (stop, stopped) = watch::channel(false);
+    if !cluster.quorum().is_single_node() {
+        cluster.start_clock_check(stopped.clone()).await;
+    }
     let session = needs_session.then(|| ControllerSession::start(&cluster, stopped.clone()));
     tokio::task::spawn_blocking(move || partitions.open_existing()).await.map_err(io::Error::other)??;
     if !is_broker {

@@ -273,6 +273,15 @@ impl Quorum {
         }
     }
 
+    /// What the wall clock of each other node reads now, if that is known. Nodes that have been down for an hour are
+    /// left out. `None` if no active controller responds.
+    pub async fn peer_clocks_ms(&self) -> Option<Vec<Option<i64>>> {
+        match &self.0.node {
+            None => Some(Vec::new()),
+            Some(node) => node.peer_clocks_ms(&self.0.handles).await,
+        }
+    }
+
     /// Returns this node's metrics since startup.
     pub fn metrics(&self) -> QuorumMetrics {
         let appended = self.0.handles.wal.next_index().saturating_sub(self.0.end_index_at_start);

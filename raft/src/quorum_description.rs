@@ -21,6 +21,9 @@ pub struct QuorumDescription {
     pub voters: Vec<MemberDescription>,
     /// The non-voting members, sorted by node id.
     pub observers: Vec<MemberDescription>,
+    /// The node id and wall clock of each member that counts toward the majority of clocks. Empty from older releases.
+    #[serde(default)]
+    pub clocks_ms: Vec<(i32, Option<i64>)>,
 }
 
 /// One member, as the leader sees it.
@@ -62,6 +65,7 @@ impl QuorumDescription {
             last_applied_index: status.last_applied_index,
             voters: status.voters.iter().map(describe).collect(),
             observers: status.observers.iter().map(describe).collect(),
+            clocks_ms: Vec::new(),
         }
     }
 }

@@ -77,6 +77,9 @@ pub trait Machine {
     /// Handles the deadlines that have passed.
     fn expire(&mut self, now: Now) -> Output<Self>;
 
+    /// Sets whether `expire` may remove state because of its age by the wall clock. It may by default.
+    fn trust_wall_clock(&mut self, _is_trusted: bool) {}
+
     /// The monotonic time at which `expire` must be called next.
     fn next_deadline_ms(&self) -> Option<u64>;
 

@@ -10,7 +10,6 @@ use tracing::info;
 
 use super::error::BackupError;
 use super::service::Backup;
-use crate::clock::ExpiryClock;
 use crate::remote::Activity;
 
 /// The longest time between sweeps. Each lists the whole generation.
@@ -19,20 +18,18 @@ const INTERVAL_MAX: Duration = Duration::from_secs(6 * 60 * 60);
 const RETRY_POINTS: u32 = 10;
 
 pub(super) async fn run(backup: Arc<Backup>) {
-    let (config, clock, problems) =
-        (backup.cluster.config().backup.clone(), backup.cluster.partitions().clock(), &backup.remote.problems);
+    let (config, problems) = (backup.cluster.config().backup.clone(), &backup.remote.problems);
     let interval = INTERVAL_MAX.min(Duration::from_millis(config.retention_ms.unsigned_abs() / 4));
-    let (mut expiry_clock, mut due) = (ExpiryClock::new(clock), Instant::now());
+    let mut due = Instant::now();
     loop {
         sleep(config.interval.min(interval)).await;
-        let now_ms = expiry_clock.trusted_time(clock.now()).wall_ms;
         if !backup.is_coordinator() {
             [Activity::Sweep, Activity::Audit, Activity::PrefixCheck]
                 .into_iter()
                 .for_each(|activity| problems.clear(activity, ""));
             due = Instant::now();
         } else if Instant::now() >= due && problems.is_uploading() {
-            let swept = sweep(&backup, now_ms).await;
+            let swept = sweep(&backup).await;
             problems.record(Activity::Sweep, &swept);
             due = Instant::now()
                 + if swept.unwrap_or(false) { interval } else { interval.min(config.interval * RETRY_POINTS) };
@@ -41,7 +38,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
 }
 
 /// Returns whether the sweep ran and found no problem.
-async fn sweep(backup: &Backup, now_ms: i64) -> Result<bool, BackupError> {
+async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
     let (archive, image) = (&backup.remote.archive, backup.cluster.image());
     let Some(state) = image.backup().filter(|state| state.newest_point.is_some()) else { return Ok(false) };
     let catalog = archive.catalog().await?;
@@ -59,6 +56,7 @@ async fn sweep(backup: &Backup, now_ms: i64) -> Result<bool, BackupError> {
     if audited.is_err() || backup.cluster.image().restoring_topics().next().is_some() {
         return Ok(false);
     }
+    let Some(now_ms) = backup.cluster.partitions().expiry_clock().now_ms() else { return Ok(false) };
     let retention_ms = backup.cluster.config().backup.retention_ms;
     let report = archive.sweep(&catalog, &state.generation, retention_ms, now_ms).await?;
     if report.deleted_objects > 0 {

@@ -12,7 +12,6 @@ use tokio::time::sleep;
 
 use super::error::BackupError;
 use super::slices::Uploader;
-use crate::clock::ExpiryClock;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
 use crate::memory::blocking;
@@ -21,14 +20,13 @@ use crate::remote::{Activity, RemoteCounter};
 
 pub(super) async fn run(uploader: Arc<Uploader>) {
     let (cluster, remote) = (&uploader.cluster, &uploader.remote);
-    let mut expiry_clock = ExpiryClock::new(cluster.partitions().clock());
     loop {
         let interval = cluster.config().log_retention_check_interval;
         sleep(interval).await;
-        let (now_ms, mut outcome) = (expiry_clock.trusted_time(cluster.partitions().clock().now()).wall_ms, Ok(()));
+        let mut outcome = Ok(());
         for partition in uploader.led_partitions() {
             let Some(tier) = partition.tier().filter(|tier| tier.manifest.is_some()) else { continue };
-            match apply(&uploader, &partition, &tier, now_ms).await {
+            match apply(&uploader, &partition, &tier).await {
                 Ok(()) | Err(BackupError::Interrupted(_)) => {}
                 Err(error) => {
                     remote.stats.add(Some(partition.key().0), RemoteCounter::DeleteErrors, 1);
@@ -42,14 +40,13 @@ pub(super) async fn run(uploader: Arc<Uploader>) {
     }
 }
 
-async fn apply(
-    uploader: &Uploader,
-    partition: &Arc<Partition>,
-    tier: &PartitionBackup,
-    now_ms: i64,
-) -> Result<(), BackupError> {
+async fn apply(uploader: &Uploader, partition: &Arc<Partition>, tier: &PartitionBackup) -> Result<(), BackupError> {
     let (config, leader_epoch) = (partition.log().config(), partition.leader_epoch());
-    let oldest_ms = config.retention_ms.map_or(i64::MIN, |retention_ms| now_ms.saturating_sub_unsigned(retention_ms));
+    let oldest_ms = partition
+        .expiry_clock()
+        .now_ms()
+        .zip(config.retention_ms)
+        .map_or(i64::MIN, |(now_ms, age_ms)| now_ms.saturating_sub_unsigned(age_ms));
     let excess_bytes = config.retention_bytes.map_or(0, |limit| {
         let local_bytes =
             blocking(|| partition.log().size_bytes().saturating_sub(partition.log().bytes_below(tier.end_offset)));

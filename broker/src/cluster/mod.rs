@@ -3,6 +3,7 @@
 //! `propose` submits a command to the metadata log and applies the resulting image. `topic_admin.rs` builds the commands
 //! that the broker needs itself, and `declared_topics.rs` those for a topics file.
 
+mod clock_check;
 mod controller_session;
 mod declared_topics;
 mod finalization;
@@ -90,6 +91,8 @@ pub(crate) struct Cluster {
     producer_ids: ProducerIds,
     peers: Peers,
     join_requests: JoinRequests,
+    /// What the last comparison with the other nodes' clocks found wrong.
+    clock_problem: Mutex<Option<String>>,
     /// The broker that has claimed this standalone node for its cluster, and the node ID that this address has there.
     fenced_by: watch::Sender<Option<(IpAddr, i32)>>,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
@@ -121,6 +124,7 @@ impl Cluster {
             ),
             access_control: AccessControl::new(&image, config.authorizer.as_ref()),
             telemetry: Telemetry::new(config.limits.client_series_bytes, &image),
+            clock_problem: Mutex::default(),
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
             peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_credentials),
             join_requests: JoinRequests::new(),

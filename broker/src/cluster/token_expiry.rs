@@ -9,7 +9,6 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::Cluster;
-use crate::clock::wall_ms;
 
 /// Periodically removes expired tokens while this node is the controller, until `stop` changes. Returns at once if
 /// `delegation.token.secret.key` is unset.
@@ -22,8 +21,10 @@ pub(crate) async fn remove_expired_tokens(cluster: Arc<Cluster>, mut stop: watch
             () = sleep(Duration::from_millis(interval_ms)) => {}
             _ = stop.changed() => return,
         }
-        if cluster.image().controller_id() == Some(cluster.node_id()) {
-            cluster.remove_tokens_expired_at(wall_ms()).await;
+        if cluster.image().controller_id() == Some(cluster.node_id())
+            && let Some(now_ms) = cluster.partitions().expiry_clock().now_ms()
+        {
+            cluster.remove_tokens_expired_at(now_ms).await;
         }
     }
 }

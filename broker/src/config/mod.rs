@@ -22,7 +22,8 @@ mod values;
 pub(crate) use checks::controller_access::ControllerAccess;
 pub(crate) use dynamic::client_metrics::{describe_client_metrics, validate_client_metrics};
 pub(crate) use dynamic::describe::{
-    DescribedConfig, describe_broker, describe_default_broker, describe_new_topic, describe_topic,
+    DescribedConfig, describe_broker, describe_clock_problem, describe_default_broker, describe_new_topic,
+    describe_topic,
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
 pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings};

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
-use state::coordinator_trait::{Machine, Output, Reply, ReplyTo, SendWhen};
+use state::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use storage::{AppendError, TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{error, warn};
@@ -22,7 +22,7 @@ use super::handle::{
 };
 use super::loading::{RECORDS_MAX_BYTES, RecordCodec, load};
 use super::pausable_clock::PausableClock;
-use crate::clock::{Clock, ExpiryClock};
+use crate::clock::Clock;
 use crate::error::{AppendRejection, CoordinatorLoadError, append_failure};
 use crate::memory::StateAccount;
 use crate::partition::{DurabilityResult, Partition};
@@ -184,7 +184,6 @@ struct Driver<'a, M: Machine, C> {
     term: &'a Arc<CoordinatorTerm>,
     clock: &'a Clock,
     machine_clock: PausableClock,
-    expiry_clock: ExpiryClock,
     codec: &'a C,
     machine: M,
     start_effect: &'a (dyn Fn(M::Effect) + Send + Sync),
@@ -220,7 +219,6 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             term,
             clock,
             machine_clock: PausableClock::default(),
-            expiry_clock: ExpiryClock::new(clock),
             codec,
             machine,
             start_effect,
@@ -279,7 +277,9 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                 }
             }
             () = sleep_until(self.clock, deadline_ms) => {
-                let now = self.expiry_clock.trusted_time(self.clock.now());
+                let (now, expiry_ms) = (self.clock.now(), self.partition.expiry_clock().now_ms());
+                self.machine.trust_wall_clock(expiry_ms.is_some());
+                let now = Now { wall_ms: expiry_ms.unwrap_or(now.wall_ms), ..now };
                 let output = self.machine.expire(self.machine_clock.machine_time(now));
                 self.apply_output(output);
             }

@@ -97,7 +97,10 @@ fn describe_broker(context: &Context, name: &str) -> DescribeResult {
     let node_id = context.broker.node_id();
     match name.parse::<i32>() {
         Ok(id) if id == node_id => {
-            Ok(config::describe_broker(context.broker.cluster().config_source(), &image, node_id))
+            let cluster = context.broker.cluster();
+            let mut entries = config::describe_broker(cluster.config_source(), &image, node_id);
+            entries.extend(cluster.clock_problem().map(config::describe_clock_problem));
+            Ok(entries)
         }
         Ok(id) => {
             let message = format!("Unexpected broker id, expected {node_id} or empty string, but received {id}");

@@ -139,6 +139,7 @@ mod tests {
             ..Default::default()
         };
         let description = QuorumDescription {
+            clocks_ms: Vec::new(),
             leader_id: 1,
             term: 3,
             last_applied_index: Some(8),

@@ -8,7 +8,6 @@ use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, T
 use tracing::warn;
 
 use super::Partition;
-use crate::clock::wall_ms;
 use crate::mutex::lock;
 
 const NOT_TIERED: i64 = -1;
@@ -129,18 +128,14 @@ impl Partition {
         self.has_backup().then(|| slices_end_offset.max(fields.restorable_end_offset))
     }
 
-    /// Removes the segments that exceed the topic's retention, or its local retention. With a backup, it keeps those
-    /// that are not in a restore point or in tiered storage yet. Blocks on the disk.
-    pub(super) fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
-        let local_retention = lock(&self.backup.fields).local_retention;
-        let Some(retention) = local_retention else {
-            let end_offset = if self.has_backup() { lock(&self.backup.fields).restorable_end_offset } else { i64::MAX };
-            return self.log().apply_retention_below(&self.log().config(), end_offset, now_ms);
-        };
-        if self.is_leader() && self.log_start_offset() > self.log().log_start_offset() {
-            self.log().advance_log_start_offset(self.log_start_offset(), now_ms)?;
-        }
-        self.log().apply_local_retention(retention, self.evictable_end_offset(), now_ms)
+    /// The offset from which retention keeps records because they are not in a restore point yet.
+    pub(super) fn restorable_end_offset(&self) -> i64 {
+        if self.has_backup() { lock(&self.backup.fields).restorable_end_offset } else { i64::MAX }
+    }
+
+    /// Set if the topic has `remote.storage.enable`.
+    pub(super) fn local_retention(&self) -> Option<LocalRetention> {
+        lock(&self.backup.fields).local_retention
     }
 
     pub(crate) fn pause_compaction(self: &Arc<Self>) -> CompactionPause {
@@ -152,6 +147,7 @@ impl Partition {
     /// Runs a compaction pass, unless compaction is paused. Blocks on the disk.
     pub(super) fn compact(
         &self,
+        now_ms: i64,
         map_bytes: usize,
         throttler: &dyn Throttler,
     ) -> Result<Option<CompactionStats>, StorageError> {
@@ -167,7 +163,7 @@ impl Partition {
             let tombstone_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
             limits = CompactionLimits { end_offset, tombstone_end_offset };
         }
-        let result = self.log().compact_within(limits, wall_ms(), map_bytes, throttler);
+        let result = self.log().compact_within(limits, now_ms, map_bytes, throttler);
         lock(&self.backup.fields).is_compacting = false;
         result
     }

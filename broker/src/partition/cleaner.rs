@@ -9,7 +9,6 @@ use storage::{StorageError, Throttler};
 use tracing::{error, info};
 
 use super::{Partition, PartitionKey, Partitions};
-use crate::clock::{ExpiryClock, wall_ms};
 use crate::instruments::Counter;
 use crate::mutex::lock;
 
@@ -76,18 +75,16 @@ impl CleanerState {
     fn run(&self, partitions: &Partitions) {
         // Corrupt logs, which are skipped until the broker restarts.
         let mut damaged = BTreeSet::new();
-        // Detects wall clock jumps. Compaction pauses after one, because the wrong time could remove tombstones before
-        // consumers have had time to read them.
-        let mut expiry_clock = ExpiryClock::new(partitions.clock());
         let throttle = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
         loop {
             let config = partitions.config().cleaner;
             // Logs to skip for the rest of this round.
             let mut skipped = damaged.clone();
-            expiry_clock.trusted_time(partitions.clock().now());
-            while config.enable && !expiry_clock.has_untrusted_jump() && !self.is_stopping() {
-                let Some(partition) = dirtiest_partition(partitions, &skipped) else { break };
-                match self.compact(&partition, config.map_bytes, &throttle) {
+            while config.enable && !self.is_stopping() {
+                // With a wrong time, compaction could remove tombstones before consumers have read them.
+                let Some(now_ms) = partitions.expiry_clock().now_ms() else { break };
+                let Some(partition) = dirtiest_partition(partitions, &skipped, now_ms) else { break };
+                match self.compact(&partition, now_ms, config.map_bytes, &throttle) {
                     Ok(true) => {}
                     Ok(false) => drop(skipped.insert(partition.key())),
                     Err(error) => {
@@ -99,7 +96,6 @@ impl CleanerState {
                         error!(%partition, %error, "log compaction failed; no records are lost; check the disk");
                     }
                 }
-                expiry_clock.trusted_time(partitions.clock().now());
             }
             if self.pause(config.backoff.max(BACKOFF_MIN)) {
                 return;
@@ -111,11 +107,12 @@ impl CleanerState {
     fn compact(
         &self,
         partition: &Partition,
+        now_ms: i64,
         map_bytes: usize,
         throttle: &IoThrottle<'_>,
     ) -> Result<bool, StorageError> {
         let started = Instant::now();
-        let Some(stats) = partition.compact(map_bytes, throttle)? else { return Ok(false) };
+        let Some(stats) = partition.compact(now_ms, map_bytes, throttle)? else { return Ok(false) };
         let (keys, before_bytes, after_bytes) = (stats.keys, stats.before_bytes, stats.after_bytes);
         let ms = started.elapsed().as_millis() as u64;
         CLEANER_STATS.passes.add(1);
@@ -138,8 +135,11 @@ impl CleanerState {
 }
 
 /// The partition with the highest dirty ratio.
-fn dirtiest_partition(partitions: &Partitions, excluded: &BTreeSet<PartitionKey>) -> Option<Arc<Partition>> {
-    let now_ms = wall_ms();
+fn dirtiest_partition(
+    partitions: &Partitions,
+    excluded: &BTreeSet<PartitionKey>,
+    now_ms: i64,
+) -> Option<Arc<Partition>> {
     let open = partitions.all().into_iter().filter(|partition| !excluded.contains(&partition.key()));
     let dirty = open.filter_map(|partition| Some((partition.log().compaction_backlog(now_ms)?, partition)));
     dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)

@@ -6,10 +6,9 @@ use std::time::Duration;
 use storage::StorageError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-use tracing::{error, warn};
+use tracing::error;
 
 use super::{LocalDir, Partitions};
-use crate::clock::ExpiryClock;
 
 /// How often the checkpoints are written even if nothing was flushed, so that changed log start offsets are saved.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
@@ -22,7 +21,6 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<Local
     let (mut next_checkpoint, mut next_retention) =
         (start + CHECKPOINT_INTERVAL, start + partitions.config().log_retention_check_interval);
     let mut earliest = start;
-    let mut expiry_clock = ExpiryClock::new(partitions.clock());
     loop {
         let next = next_checkpoint.min(next_retention);
         let next = next_removal(&dir).map_or(next, |removal| next.min(removal));
@@ -33,25 +31,17 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<Local
         }
         let now = Instant::now();
         let (is_retention_due, is_checkpoint_due) = (now >= next_retention, now >= next_checkpoint);
-        let had_clock_jump = expiry_clock.has_untrusted_jump();
-        let (worker, now_ms) = (Arc::clone(&partitions), expiry_clock.trusted_time(partitions.clock().now()).wall_ms);
-        if expiry_clock.has_untrusted_jump() && !had_clock_jump {
-            warn!(
-                "the system clock jumped forward; time-based retention is paused for an hour; correct the clock if \
-                 it is wrong"
-            );
-        }
-        let own_dir = Arc::clone(&dir);
+        let (worker, own_dir) = (Arc::clone(&partitions), Arc::clone(&dir));
         let work = tokio::task::spawn_blocking(move || {
             // An offline directory must not be modified.
             if !own_dir.is_online() {
                 return;
             }
             if is_retention_due {
-                apply_retention(&worker, &own_dir, now_ms);
+                apply_retention(&worker, &own_dir);
             }
             let limit_bytes = own_dir.logs_limit_bytes(&worker.config());
-            own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes, now_ms);
+            own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes);
             if own_dir.log_dir.next_removal().is_some() {
                 own_dir.remove_deleted();
             }
@@ -86,9 +76,9 @@ async fn total_retention_due(dir: &LocalDir, earliest: Instant) {
     sleep_until(earliest).await;
 }
 
-fn apply_retention(partitions: &Partitions, dir: &LocalDir, now_ms: i64) {
+fn apply_retention(partitions: &Partitions, dir: &LocalDir) {
     for partition in partitions.all_in(dir) {
-        match partition.apply_retention(now_ms) {
+        match partition.apply_retention() {
             // `Closed` means that the log was deleted or moved in the meantime.
             Ok(_) | Err(StorageError::Closed) => {}
             Err(error) => error!(%partition, %error, "retention failed to delete old segments"),

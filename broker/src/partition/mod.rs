@@ -34,6 +34,7 @@ mod replication_queues;
 #[cfg(test)]
 mod replication_tests;
 mod restored_log;
+mod retention;
 mod role;
 mod scrubber;
 #[cfg(test)]
@@ -53,6 +54,7 @@ use protocol::{ErrorCode, Uuid};
 use storage::{PartitionLog, StorageError};
 use tokio::sync::oneshot;
 
+use crate::clock::ExpiryClock;
 use crate::config::{SchemaValidation, TopicConfig};
 use crate::remote::RemoteStorage;
 
@@ -92,6 +94,7 @@ use role::Role;
 /// State shared by all partitions of this broker.
 pub(crate) struct SharedState {
     pub(crate) replication_queues: ReplicationQueues,
+    expiry_clock: ExpiryClock,
     /// The stalled disk operation, while there is one.
     stall: Mutex<Option<disk_stall::Stall>>,
     /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. While set,
@@ -105,7 +108,8 @@ pub(crate) struct SharedState {
 impl SharedState {
     pub(crate) fn new(replication_queues: ReplicationQueues) -> SharedState {
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
-        SharedState { replication_queues, stall, is_image_stale, suspects: Default::default(), remote: OnceLock::new() }
+        let (expiry_clock, suspects) = (ExpiryClock::new(replication_queues.clock), Default::default());
+        SharedState { replication_queues, expiry_clock, stall, is_image_stale, suspects, remote: OnceLock::new() }
     }
 }
 
@@ -211,6 +215,10 @@ impl Partition {
     /// The directory of the current log.
     pub(crate) fn dir(&self) -> &Arc<LocalDir> {
         &self.locations.current().dir
+    }
+
+    pub(crate) fn expiry_clock(&self) -> &ExpiryClock {
+        &self.shared.expiry_clock
     }
 
     /// The partition's traffic counters.

@@ -21,7 +21,7 @@ use tracing::{debug, error, warn};
 use super::dir_moves::MoveState;
 use super::repair_state::{RepairStage, Repairs};
 use super::{LocalDir, Partition, PartitionKey, ReplicationQueues, SharedState};
-use crate::clock::Clock;
+use crate::clock::{Clock, ExpiryClock};
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::mutex::lock;
 use crate::remote::RemoteStorage;
@@ -302,6 +302,11 @@ impl Partitions {
     /// The clock for leases and all other partition timing.
     pub(crate) fn clock(&self) -> &Clock {
         &self.shared.replication_queues.clock
+    }
+
+    /// The clock for everything that is deleted by time.
+    pub(crate) fn expiry_clock(&self) -> &ExpiryClock {
+        &self.shared.expiry_clock
     }
 
     /// The queues between partitions and the replication tasks.

@@ -77,7 +77,7 @@ impl TotalRetention {
 
     /// Deletes closed segments, oldest first across all logs, until the total is within `limit_bytes`. Tiered topics
     /// also keep part of the volume free. Linear in the number of segments. Blocks on the disk.
-    pub(super) fn apply(&self, partitions: &[Arc<Partition>], limit_bytes: Option<u64>, now_ms: i64) {
+    pub(super) fn apply(&self, partitions: &[Arc<Partition>], limit_bytes: Option<u64>) {
         let uses_bucket = |partition: &&Arc<Partition>| partition.has_backup() || partition.is_tiering_enabled();
         let space = partitions.iter().find(uses_bucket).map(|partition| &partition.dir().space);
         if limit_bytes.is_none() && space.is_none() {
@@ -91,10 +91,7 @@ impl TotalRetention {
         let mut total_bytes = size_bytes(&others);
         let tiered_left_bytes = self.evict(&tiered, limit_bytes.saturating_sub(total_bytes));
         if total_bytes > limit_bytes || space.is_some_and(DiskSpace::is_scarce) {
-            others
-                .iter()
-                .filter(|partition| partition.has_backup())
-                .for_each(|partition| self.expire(partition, now_ms));
+            others.iter().filter(|partition| partition.has_backup()).for_each(|partition| self.expire(partition));
             total_bytes = size_bytes(&others);
         }
         if total_bytes > limit_bytes {
@@ -126,9 +123,9 @@ impl TotalRetention {
     }
 
     /// Applies the topic's retention without waiting for a restore point.
-    fn expire(&self, partition: &Partition, now_ms: i64) {
+    fn expire(&self, partition: &Partition) {
         // The periodic retention check reports a failure.
-        if partition.log().apply_retention(now_ms).is_ok_and(|segments| segments > 0) {
+        if partition.apply_retention_below(i64::MAX).is_ok_and(|segments| segments > 0) {
             self.report_backup_gap(partition);
         }
     }
@@ -202,6 +199,7 @@ impl TotalRetention {
                         count += delete_counts;
                         freed_bytes += bytes;
                         self.report_backup_gap(partition);
+                        partition.feeds.notify(partition.key());
                     }
                     Err(error) => {
                         // Give up on this log's segments, and free the space from other logs instead.
@@ -314,7 +312,7 @@ mod tests {
         /// Applies a total limit of `batches` batches and returns the log start offsets.
         fn apply_limit(&self, batches: u64) -> Vec<i64> {
             let limit_bytes = batches * batch(0).len() as u64;
-            self.dir.total_retention.apply(&self.partitions, Some(limit_bytes), 1_000);
+            self.dir.total_retention.apply(&self.partitions, Some(limit_bytes));
             self.partitions.iter().map(|partition| partition.log_start_offset()).collect()
         }
     }
@@ -391,17 +389,17 @@ mod tests {
             tokio::select! { biased; () = total.check_requested() => true, () = std::future::ready(()) => false }
         };
         assert!(is_check_requested().await, "a check is requested at startup");
-        total.apply(&[], None, 0);
+        total.apply(&[], None);
         total.record_append(usize::MAX / 4);
         assert!(!is_check_requested().await, "no budget is set");
-        total.apply(&[], Some(2 * RECHECK_BYTES), 0);
+        total.apply(&[], Some(2 * RECHECK_BYTES));
         total.record_append(2 * RECHECK_BYTES as usize);
         assert!(!is_check_requested().await, "the budget is reached but not exceeded");
         total.record_append(1);
         assert!(is_check_requested().await);
         total.record_append(1_000);
         assert!(!is_check_requested().await, "a check was already requested");
-        total.apply(&[], Some(1), 0);
+        total.apply(&[], Some(1));
         total.record_append(RECHECK_BYTES as usize);
         assert!(!is_check_requested().await, "an unattainable budget is not rechecked on every append");
         total.record_append(1);

@@ -5,6 +5,7 @@
 
 mod backup;
 mod certificate;
+mod clock;
 mod disk;
 mod members;
 mod node_failure;
@@ -15,6 +16,7 @@ use serde::Serialize;
 
 pub use backup::backup;
 pub use certificate::{certificate, describe_certificate};
+pub use clock::{CLOCK_PROBLEM_KEY, CLOCK_REMEDY, clock};
 pub use disk::{log_dir, size};
 pub use members::{NO_CONTROLLER, duration, members, time_since_contact};
 pub use node_failure::Topology;

@@ -8,6 +8,7 @@ use state::cluster::{Command, CommandResult};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::time::Instant;
 
+use crate::clock::wall_ms;
 use crate::error::ProposeError;
 use crate::handles::RaftHandles;
 use crate::node::Node;
@@ -228,6 +229,28 @@ impl Node {
         let mut idle_times: BTreeMap<i32, Duration> =
             self.leader_lease.idle_times().into_iter().map(|(id, idle_time)| (node_id(id), idle_time)).collect();
         idle_times.extend(self.broker_sessions.idle_times());
-        Reply::Described(QuorumDescription::from_leader(handles, &idle_times))
+        let description = QuorumDescription::from_leader(handles, &idle_times);
+        Reply::Described(QuorumDescription { clocks_ms: self.member_clocks_ms(handles), ..description })
+    }
+
+    /// The wall clocks of the other members, from the leader, which is the only node that hears from all of them.
+    pub(crate) async fn peer_clocks_ms(&self, handles: &RaftHandles) -> Option<Vec<Option<i64>>> {
+        let asked_at = Instant::now();
+        let description = self.describe(handles).await.filter(|_| asked_at.elapsed() < DESCRIBE_TIMEOUT)?;
+        let mut clocks_ms = description.clocks_ms;
+        if clocks_ms.is_empty() {
+            // The leader runs an older release, so only this node's own handshakes tell the other nodes' clocks.
+            clocks_ms = self.member_clocks_ms(handles);
+        }
+        Some(clocks_ms.into_iter().filter(|(id, _)| *id != self.me.node_id).map(|(_, now_ms)| now_ms).collect())
+    }
+
+    fn member_clocks_ms(&self, handles: &RaftHandles) -> Vec<(i32, Option<i64>)> {
+        let (membership, clocks) = (handles.membership(), &self.connections.peer_clocks);
+        // A node whose disk was replaced is briefly a member twice. The newer member comes later and wins.
+        let peers = membership.nodes().map(|(_, member)| member).filter(|member| clocks.counts(&member.directory_id));
+        let peers = peers.map(|member| (member.node_id, clocks.now_ms(&member.directory_id)));
+        let by_node: BTreeMap<_, _> = peers.chain([(self.me.node_id, Some(wall_ms()))]).collect();
+        by_node.into_iter().collect()
     }
 }

@@ -24,10 +24,12 @@ use super::handshake::{
 };
 use super::member_map::{MEMBERS_MAX, insert_bounded};
 use super::message::{CallError, Envelope, HandshakeRejected, NodeInfo, Reply, Request};
+use super::peer_clocks::PeerClocks;
 use super::peer_positions::PeerPositions;
 use super::peer_warnings::{PeerWarnings, WarningSubject};
 use super::pending_handshakes::Origin;
 use super::stream::Stream;
+use crate::clock::wall_ms;
 use crate::config::{MemberAddress, NodeRole, QuorumConfig};
 use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::mutex::lock;
@@ -61,6 +63,7 @@ pub(crate) struct ConnectionPool {
     handshakes: Mutex<BTreeMap<String, Hello>>,
     pub(crate) request_timeout: Duration,
     pub(crate) peer_positions: PeerPositions,
+    pub(crate) peer_clocks: PeerClocks,
     /// Each of openraft's vote requests holds a read lock, so that a campaign can wait for them all by taking the write
     /// lock.
     pub(crate) votes_in_flight: Arc<tokio::sync::RwLock<()>>,
@@ -116,6 +119,7 @@ impl ConnectionPool {
             handshakes: Mutex::default(),
             request_timeout: Duration::from_millis(config.request_timeout_ms),
             peer_positions: PeerPositions::default(),
+            peer_clocks: PeerClocks::new(),
             votes_in_flight: Arc::default(),
             warnings: PeerWarnings::default(),
         }
@@ -247,6 +251,7 @@ impl ConnectionPool {
         }
         insert_bounded(&mut lock(&self.advertised), &peer.directory_id, peer.address.clone());
         insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
+        self.peer_clocks.record(&peer.directory_id, peer.now_ms);
     }
 
     /// Learns member addresses from `info`, the report of a peer that this node polled. An address that this node
@@ -319,8 +324,9 @@ impl ConnectionPool {
         kind: u8,
         message: &impl Serialize,
     ) -> io::Result<()> {
+        let (position, now_ms) = (self.peer_positions.own_position(), Some(wall_ms()));
         match peer.uses_envelopes() {
-            true => framed.send_json(kind, &Envelope { position: self.peer_positions.own_position(), message }).await,
+            true => framed.send_json(kind, &Envelope { position, now_ms, message }).await,
             false => framed.send_json(kind, message).await,
         }
     }
@@ -340,7 +346,8 @@ impl ConnectionPool {
         if !peer.uses_envelopes() {
             return message.json(kind);
         }
-        let Envelope { position, message } = message.json(kind)?;
+        let Envelope { position, now_ms, message } = message.json(kind)?;
+        self.peer_clocks.record(&peer.directory_id, now_ms);
         if let Some(position) = position {
             self.peer_positions.record(&peer.directory_id, position);
         }

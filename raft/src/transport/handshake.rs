@@ -52,7 +52,7 @@ pub(crate) struct Hello {
     pub(crate) nonce: String,
     /// The node's wall clock, in milliseconds since 1970.
     #[serde(default)]
-    now_ms: Option<i64>,
+    pub(super) now_ms: Option<i64>,
     /// The newest metadata version that the node can apply.
     #[serde(default)]
     pub(crate) metadata_version: MetadataVersion,
@@ -329,8 +329,8 @@ impl NodeIdentity {
         };
         let (ahead, behind) = if ahead_ms > 0 { (other.node_id, self.node_id) } else { (self.node_id, other.node_id) };
         Some(format!(
-            "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so records, offsets and tokens \
-             may expire early or late; synchronize the clocks with chrony or systemd-timesyncd"
+            "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so timestamps may be wrong and \
+             data may expire late; synchronize the clocks with chrony or systemd-timesyncd"
         ))
     }
 

@@ -21,6 +21,9 @@ use crate::wal::WalPosition;
 pub(super) struct Envelope<T> {
     /// The durable end of the sender's metadata log. `None` until the sender has been admitted to the quorum.
     pub(crate) position: Option<WalPosition>,
+    /// The sender's wall clock, in milliseconds since 1970. Older releases send it only in the handshake.
+    #[serde(default)]
+    pub(crate) now_ms: Option<i64>,
     pub(crate) message: T,
 }
 

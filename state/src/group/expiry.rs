@@ -16,6 +16,8 @@ pub(crate) struct Sweep {
     next_ms: Option<u64>,
     /// The group at which the current scan resumes; `None` between scans.
     cursor: Option<Arc<str>>,
+    /// Whether scans are skipped, because the wall clock may be wrong.
+    pub(crate) is_paused: bool,
 }
 
 impl Sweep {
@@ -34,9 +36,9 @@ impl Sweep {
         if self.next_ms.is_none_or(|next_ms| next_ms > ctx.now.monotonic_ms) {
             return;
         }
-        let start = self.cursor.take();
+        let (start, is_paused) = (self.cursor.take(), self.is_paused);
         let records_before = ctx.out.records.len();
-        for (visited, (group_id, entry)) in groups.iter_from(start.as_ref()).enumerate() {
+        for (visited, (group_id, entry)) in groups.iter_from(start.as_ref()).take_while(|_| !is_paused).enumerate() {
             let tombstones = ctx.out.records.len() - records_before;
             if visited >= SWEEP_GROUPS_PER_STEP || tombstones >= SWEEP_TOMBSTONES_PER_STEP {
                 self.cursor = Some(Arc::clone(group_id));

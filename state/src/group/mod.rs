@@ -499,6 +499,10 @@ impl Machine for GroupCoordinator {
         }
     }
 
+    fn trust_wall_clock(&mut self, is_trusted: bool) {
+        self.sweep.is_paused = !is_trusted;
+    }
+
     fn set_headroom(&mut self, headroom: Headroom) {
         self.groups.headroom = headroom;
     }

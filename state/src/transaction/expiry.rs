@@ -15,6 +15,8 @@ pub(crate) struct Sweep {
     next_ms: Option<u64>,
     /// The ID at which the current scan resumes; `None` between scans.
     cursor: Option<Arc<str>>,
+    /// Whether scans are skipped, because the wall clock may be wrong.
+    pub(crate) is_paused: bool,
 }
 
 impl Sweep {
@@ -39,8 +41,10 @@ impl Sweep {
         if self.next_ms.is_none_or(|next_ms| next_ms > now.monotonic_ms) {
             return tombstones;
         }
-        let start = self.cursor.take();
-        for (visited, (transactional_id, entry)) in registry.iter_from(start.as_ref()).enumerate() {
+        let (start, is_paused) = (self.cursor.take(), self.is_paused);
+        for (visited, (transactional_id, entry)) in
+            registry.iter_from(start.as_ref()).take_while(|_| !is_paused).enumerate()
+        {
             if visited >= SWEEP_IDS_PER_STEP {
                 self.cursor = Some(Arc::clone(transactional_id));
                 self.next_ms = Some(now.monotonic_ms);

@@ -399,6 +399,10 @@ impl Machine for TransactionCoordinator {
         self.registry.footprint()
     }
 
+    fn trust_wall_clock(&mut self, is_trusted: bool) {
+        self.sweep.is_paused = !is_trusted;
+    }
+
     fn set_headroom(&mut self, headroom: Headroom) {
         self.headroom = headroom;
     }

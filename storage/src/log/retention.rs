@@ -56,10 +56,12 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Removes the segments that exceed the retention limits and returns their number. The log start offset is advanced
-    /// before any segment is removed.
+    /// Drops the state of idle producers, removes the segments that exceed the retention limits and returns their
+    /// number. The log start offset is advanced before any segment is removed.
     pub fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
-        self.apply_retention_below(&self.config(), i64::MAX, now_ms)
+        let config = self.config();
+        self.expire_producers(now_ms, config.producer_id_expiration_ms);
+        self.apply_retention_below(&config, i64::MAX, now_ms)
     }
 
     /// Applies the retention limits of `config`, but keeps the segments with records at or after `end_offset`.
@@ -71,7 +73,6 @@ impl PartitionLog {
     ) -> Result<usize, StorageError> {
         let mut writer = lock(&self.writer);
         self.check_open()?;
-        writer.producers.expire(now_ms, config.producer_id_expiration_ms);
         let segments = self.segments();
         let mut delete_count = self.count_segments_below(self.log_start_offset());
         if config.delete {

@@ -17,7 +17,7 @@ pub struct LocalRetention {
 }
 
 impl PartitionLog {
-    /// Replaces [`PartitionLog::apply_retention`] for a tiered log: removes only segments below `uploaded_end_offset`.
+    /// Replaces [`PartitionLog::apply_retention_below`] for a tiered log: removes only segments below `uploaded_end_offset`.
     /// An active segment that exceeds the limits is rolled, so that a later call can remove it.
     pub fn apply_local_retention(
         &self,

@@ -127,6 +127,16 @@ fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
     })
 }
 
+/// A synthetic DescribeConfigs entry that tells `ottla doctor` why the broker does not trust its clock.
+pub(crate) fn describe_clock_problem(problem: String) -> DescribedConfig {
+    DescribedConfig {
+        name: client::health::CLOCK_PROBLEM_KEY.into(),
+        value: Some(problem),
+        documentation: Some("Present while this broker does not trust its clock, and so expires nothing."),
+        ..node_authentication_row()
+    }
+}
+
 /// A synthetic DescribeConfigs entry that tells `ottla doctor` that nodes are authenticated only by address.
 fn node_authentication_row() -> DescribedConfig {
     DescribedConfig {

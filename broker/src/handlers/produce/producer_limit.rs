@@ -33,15 +33,17 @@ pub(super) fn admit_producer(broker: &Broker, partition: &Partition, producer_id
             return true;
         }
         let now = broker.clock().now();
+        // No producer is idle at the earliest time, so none expires while the clock may be wrong.
+        let expiry_ms = partition.expiry_clock().now_ms().unwrap_or(i64::MIN);
         let due = |next_ms: u64| (next_ms <= now.monotonic_ms).then_some(now.monotonic_ms + SWEEP_INTERVAL_MS);
         if NEXT_SWEEP_MS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
             for other in broker.partitions().all() {
-                other.log().expire_producers(now.wall_ms, EARLY_EXPIRATION_MS);
+                other.log().expire_producers(expiry_ms, EARLY_EXPIRATION_MS);
             }
         }
         // `expire_producers` returns how many producers remain. If none do, accept this one even over the memory
         // budget, so that a flood of producer ids on one topic does not make other topics unwritable.
-        log.expire_producers(now.wall_ms, EARLY_EXPIRATION_MS) == 0 || budget.has_capacity_for_producer()
+        log.expire_producers(expiry_ms, EARLY_EXPIRATION_MS) == 0 || budget.has_capacity_for_producer()
     });
     if is_admitted {
         return Ok(());

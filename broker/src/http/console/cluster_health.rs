@@ -124,6 +124,7 @@ fn local_findings(session: &ConsoleSession) -> Vec<Finding> {
             findings.push(Finding::fail("disk", message, DISK_SPACE_REMEDY));
         }
     }
+    findings.extend(broker.cluster().clock_problem().map(|problem| health::clock(node_id, &problem)));
     let offline_count = partitions.offline_count();
     if offline_count > 0 {
         let message = format!(

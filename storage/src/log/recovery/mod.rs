@@ -121,7 +121,7 @@ pub(crate) fn open(
         segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
     }
     let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };
-    let (end, mut producers, reread_bytes, is_sealed) = match trusted {
+    let (end, producers, reread_bytes, is_sealed) = match trusted {
         Some((segment, end)) => {
             segments.push(segment);
             let (producers, has_final_snapshot) = producers_after_clean_shutdown(&loader, &segments, end)?;
@@ -143,7 +143,6 @@ pub(crate) fn open(
         remove_snapshots_beyond(disk, dir, end)?;
     }
     manifest.rewrite_if_incomplete(disk, dir, &segments);
-    producers.expire(now_ms, config.producer_id_expiration_ms);
     Ok(RecoveredLog {
         segments,
         log_start_offset: start.max(first),

@@ -15,9 +15,9 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "retention-ignores-backup",
-        file: "broker/src/partition/backup_state.rs",
-        find: "apply_retention_below(&self.log().config(), end_offset, now_ms)",
-        replace: "apply_retention_below(&self.log().config(), end_offset.saturating_add(i64::MAX), now_ms)",
+        file: "broker/src/partition/retention.rs",
+        find: "apply_retention_below(self.restorable_end_offset())",
+        replace: "apply_retention_below(self.restorable_end_offset().saturating_add(i64::MAX))",
         package: "ottla",
         target: "backup",
         test: "faults::retention_waits_until_the_records_are_in_a_restore_point",
