@@ -20,7 +20,7 @@ use crate::partition::{LocalDir, Partition};
 /// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
 
-/// Advances each partition's log start offset, waits for all live replicas to follow, and returns the lowest start
+/// Advances each partition's log start offset, waits for the other replicas to save it, and returns the lowest start
 /// offset among them.
 pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -55,7 +55,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
     }
     for ((topic, index), partition, start) in advanced {
         let result = &mut topics[topic].partitions[index];
-        let deleted = partition.await_low_watermark(start, || live_followers(&context, &partition));
+        let deleted = partition.await_low_watermark(start, || awaited_followers(&context, &partition));
         match timeout_at(deadline, deleted).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
             Ok(low_watermark) => result.low_watermark = low_watermark.min(partition.log_start_offset()),
             Err(code) => (result.error_code, result.low_watermark) = (code, -1),
@@ -64,12 +64,13 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
     DeleteRecordsResponse { topics, ..Default::default() }
 }
 
-fn live_followers(context: &Context, partition: &Partition) -> Vec<i32> {
+/// The followers that are alive, or that could return and lead without hearing of the deletion.
+fn awaited_followers(context: &Context, partition: &Partition) -> Vec<i32> {
     let image = context.broker.image();
     let (topic_id, index) = partition.key();
-    let state = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
-    let replicas = state.into_iter().flat_map(|state| state.replicas.iter().copied());
-    replicas.filter(|id| *id != context.broker.node_id() && image.is_alive(*id)).collect()
+    let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return Vec::new() };
+    let is_awaited = |id: &i32| image.is_alive(*id) || state.electable_replicas().any(|electable| electable == *id);
+    state.replicas.iter().copied().filter(|id| *id != context.broker.node_id()).filter(is_awaited).collect()
 }
 
 /// Checkpoints the new start offsets before responding, so that deleted records do not reappear after a crash.

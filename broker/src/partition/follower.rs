@@ -13,6 +13,7 @@ use storage::{AppendError, StorageError};
 use tracing::{error, info, warn};
 
 use super::flusher::FlushReason;
+use super::log_start::save_log_starts;
 use super::role::Role;
 use super::{DurabilityResult, Partition};
 use crate::clock::wall_ms;
@@ -23,7 +24,7 @@ use crate::mutex::lock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FetchPosition {
     pub(crate) fetch: FollowerFetch,
-    /// The follower's log start offset.
+    /// The follower's log start offset, or 0 if a crash could lower it.
     pub(crate) log_start: i64,
 }
 
@@ -41,8 +42,11 @@ pub(crate) struct FetchedPartition {
 /// Applies the responses in order, inline if that is quick and otherwise on a blocking thread.
 pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec<FetchedPartition> {
     let can_apply_inline = |fetched: &FetchedPartition| {
-        let is_append = matches!(fetched.response, LeaderResponse::Records { .. });
+        let local_start = fetched.partition.log().log_start_offset();
+        let is_append =
+            matches!(fetched.response, LeaderResponse::Records { log_start, .. } if log_start <= local_start);
         is_append
+            && !fetched.partition.has_unsaved_log_start()
             && (fetched.batches.is_empty()
                 || fetched.partition.log().can_append_without_blocking(fetched.batches.len()))
     };
@@ -55,6 +59,7 @@ pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec
     }
     let applied = disk_pool::run(WriterClass::Followers, move || {
         responses.iter_mut().for_each(FetchedPartition::apply);
+        save_log_starts(&mut responses);
         responses
     });
     // This fails if the blocking task was cancelled, which happens only when the runtime shuts down.
@@ -97,7 +102,8 @@ impl Partition {
             return None;
         }
         let log = self.log_range(self.log().last_epoch());
-        Some(FetchPosition { fetch: follower.fetch(replica, log), log_start: log.start })
+        let log_start = if self.has_unsaved_log_start() { 0 } else { log.start };
+        Some(FetchPosition { fetch: follower.fetch(replica, log), log_start })
     }
 
     /// Whether the leader may count all local records as replicated: either the topic does not require fsync, or they
@@ -237,7 +243,7 @@ impl Partition {
         }
         let log_start = follower.log_start(log);
         if log_start > log.start {
-            self.log().advance_log_start_offset(log_start, wall_ms())?;
+            self.follow_log_start(log_start)?;
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ mod leadership_transfer;
 mod local_dir;
 mod log_location;
 mod log_repair;
+mod log_start;
 mod placement;
 mod read;
 mod registry;
@@ -129,6 +130,7 @@ pub(crate) struct Partition {
     leader_high_watermark: AtomicI64,
     role: Mutex<Role>,
     locations: LogLocations,
+    log_start: log_start::LogStartState,
     backup: backup_state::BackupState,
     shared: Arc<SharedState>,
     /// `ottla.durability`: whether acks=all waits for the disk.
@@ -171,6 +173,7 @@ impl Partition {
             leader_high_watermark: AtomicI64::new(0),
             role: Mutex::new(Role::Unassigned),
             locations: LogLocations::new(log, dir),
+            log_start: log_start::LogStartState::default(),
             backup: backup_state::BackupState::new(),
             shared,
             fsync: AtomicBool::new(true),

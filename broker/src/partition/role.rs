@@ -58,6 +58,7 @@ impl Partition {
         if state.leader != self.shared.replication_queues.node_id {
             let guard = TruncationGuard::new(image, state, self.shared.replication_queues.node_id);
             self.become_follower(state.leader, state.leader_epoch, guard);
+            self.note_missed_deletions(state);
             return Ok(());
         }
         let is_sole_replica = state.replicas.len() == 1;
@@ -311,6 +312,9 @@ impl Partition {
             }
             decision
         });
+        if leader_decision == Some(FetchDecision::Read) {
+            self.adopt_log_start(fetch.replica.broker_id, log_start);
+        }
         let rejection_code = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
             Err(error) => error,
             // This broker leads but does not know the fetcher as a replica, so one of the two brokers has stale
@@ -370,7 +374,7 @@ impl Partition {
         Ok(start)
     }
 
-    /// Waits until the logs of the leader and of `live_followers` all start at or after `start`, and returns the lowest
+    /// Waits until the logs of the leader and of `awaited_followers` all start at or after `start`, and returns the lowest
     /// start offset among them.
     ///
     /// # Errors
@@ -378,10 +382,10 @@ impl Partition {
     pub(crate) async fn await_low_watermark(
         &self,
         start: i64,
-        live_followers: impl Fn() -> Vec<i32>,
+        awaited_followers: impl Fn() -> Vec<i32>,
     ) -> Result<i64, ErrorCode> {
         loop {
-            let followers = live_followers();
+            let followers = awaited_followers();
             let changed = match &*lock(&self.role) {
                 Role::SoleReplica => return Ok(start),
                 Role::Leader(leader_state) => match leader_state.low_watermark(&followers) {

@@ -53,6 +53,11 @@ pub(super) struct BestLog {
 }
 
 impl PartitionState {
+    /// The replicas that are taken to have all committed records, and so can be elected while all others are down.
+    pub fn electable_replicas(&self) -> impl Iterator<Item = i32> {
+        self.isr.iter().chain(&self.elr).chain(&self.log_election.candidates).copied()
+    }
+
     /// Makes a replica ineligible to lead until its log has been compared with the others. Used after a restart, and
     /// after a follower reports that the leader lacks records.
     pub(super) fn demote_to_candidate(&mut self, broker_id: i32) {

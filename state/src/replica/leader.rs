@@ -177,6 +177,8 @@ impl PartitionLeader {
             }
         }
         self.log = log;
+        // Only committed records are ever deleted.
+        self.high_watermark = self.high_watermark.max(log.start);
         self.advance_high_watermark(now_ms);
     }
 

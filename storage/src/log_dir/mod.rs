@@ -448,6 +448,14 @@ impl LogDir {
         self.write_checkpoints(&logs)
     }
 
+    /// Makes the log start offsets of `logs` durable, at a fraction of the cost of [`LogDir::checkpoint`].
+    pub fn checkpoint_log_starts<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
+        self.shared.state.check()?;
+        let logs: Vec<&PartitionLog> = logs.collect();
+        let starts = logs.iter().filter(|log| !log.is_deleted()).map(|log| (log.partition(), log.log_start_offset()));
+        self.shared.checkpoints.update_log_starts(&*self.shared.disk, starts)
+    }
+
     fn write_checkpoints(&self, logs: &[&PartitionLog]) -> Result<(), StorageError> {
         let offsets = logs.iter().filter(|log| !log.is_deleted()).map(|log| LogOffsets {
             partition: log.partition(),

@@ -164,6 +164,17 @@ impl Checkpoints {
         tables.write(disk)
     }
 
+    /// Like [`Checkpoints::update`], but writes only the log start offsets.
+    pub(crate) fn update_log_starts<'a>(
+        &self,
+        disk: &dyn Disk,
+        starts: impl Iterator<Item = (&'a TopicPartition, i64)>,
+    ) -> Result<(), StorageError> {
+        let log_starts = &mut lock(&self.tables).log_starts;
+        starts.for_each(|(partition, offset)| log_starts.set(partition, offset));
+        log_starts.write(disk)
+    }
+
     /// Raises a log's recovery point to at least `offset`, in memory. [`Checkpoints::save`] writes the file.
     pub(crate) fn raise_recovery_point(&self, partition: &TopicPartition, offset: i64) {
         let recovery_points = &mut lock(&self.tables).recovery_points;
