@@ -8,6 +8,7 @@ mod ports;
 mod registration;
 mod restore;
 mod standalone_or_cluster;
+mod truncated_replicas;
 
 use std::future::{Future, pending};
 use std::io;
@@ -285,9 +286,6 @@ async fn join_cluster(
     let is_new = quorum.image().broker(node_id).is_none();
     let broker_epoch =
         if is_broker { register(&quorum, &config, listeners, &dir_set).await? } else { UNREGISTERED_EPOCH };
-    if needs_session {
-        dir_set.prepare_each(|_, log_dir| log_dir.record_boot_id())?;
-    }
     let partitions = Arc::new(Partitions::new(node_id, dir_set, quorum.image(), config)?);
     partitions.set_broker_epoch(broker_epoch);
     remote.into_iter().for_each(|remote| partitions.set_remote(remote));
@@ -314,6 +312,7 @@ async fn join_cluster(
         tokio::spawn(metrics::count_elections(cluster, stopped));
         return Ok(JoinedBroker { broker, session, stop, kafka_handler });
     }
+    truncated_replicas::report(&cluster).await?;
     broker.groups().start_existing();
     broker.transactions().start_existing();
     broker.share_partitions().coordinators().spawn_cleanup();

@@ -203,7 +203,7 @@ async fn report_stale_dirs(
 }
 
 /// The broker's replicas of `topic`, except those of partitions that have no other.
-fn replicated_partitions(topic: &Topic, broker_id: i32) -> impl Iterator<Item = Replica> {
+pub(super) fn replicated_partitions(topic: &Topic, broker_id: i32) -> impl Iterator<Item = Replica> {
     let replicated = (0..).zip(&topic.partitions).filter(move |(_, state)| !state.is_sole_replica(broker_id));
     let local = replicated.filter(move |(_, state)| state.replicas.contains(&broker_id));
     local.map(|(index, _)| Replica {
@@ -212,7 +212,7 @@ fn replicated_partitions(topic: &Topic, broker_id: i32) -> impl Iterator<Item = 
     })
 }
 
-async fn report_loss(
+pub(super) async fn report_loss(
     quorum: &Quorum,
     replica: BrokerIncarnation,
     affected: Vec<Replica>,

@@ -8,7 +8,8 @@ use super::log_summary::LogSummary;
 /// What a replica is known to have lost, in ascending severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Loss {
-    /// The machine lost power, and the topic acknowledges records before they are flushed.
+    /// The machine lost power, and the topic acknowledges records before they are flushed. Or recovery removed what
+    /// looked like a torn write.
     Unflushed,
     /// The log is damaged, truncated or an older copy.
     Partial,

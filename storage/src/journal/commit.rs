@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 
 use super::frame::{Destination, FRAME_MAX_BYTES, FrameId};
+use super::ring_end::has_zero_sector;
 use super::{Journal, Ring};
 use crate::error::StorageError;
 use crate::file_io::read_exact;
@@ -91,6 +92,9 @@ fn write_frame(journal: &Journal, ring: &mut Ring, commit_start: u64) -> Result<
     }
     let position = journal.written_bytes();
     let frame = ring.frame.finish(FrameId { salt: ring.file.header.salt, position }, commit_start);
+    if has_zero_sector(frame) {
+        ring.zeros_until = position + frame.len() as u64 + ring.file.header.capacity;
+    }
     journal.head.store(position + frame.len() as u64, Ordering::Release);
     ring.file.write(frame, position).map_err(|error| journal.fail(StorageError::io("write", &journal.path())(error)))
 }

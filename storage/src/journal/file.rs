@@ -1,12 +1,15 @@
 //! The write-ahead journal's file: two copies of a header, followed by a ring buffer of frames.
 //!
 //! ```text
-//! header: crc32c u32, magic [u8; 8], salt u64, capacity u64, tail u64, boot_id_length u8, boot_id
+//! header: crc32c u32, magic [u8; 8], salt u64, capacity u64, tail u64, boot_id_length u8, boot_id,
+//!         has_end u8, head u64, head_crc32c u32, zeros_until u64
 //! ```
 //!
 //! `tail` is the position of the oldest frame that replay needs. A stale tail is unsafe, because replay could restore
 //! records that were truncated since. Each header copy has its own block, and a new tail takes effect only once both
 //! copies are durable. Either copy is therefore safe to use if the other is torn or corrupt.
+//!
+//! The fields from `has_end` on ([`RingEnd`]) are zero in a journal of an earlier release, which also ignores them.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -16,15 +19,16 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut};
 
 use super::frame::{AlignedBuffer, BLOCK_BYTES, FRAME_MAX_BYTES};
+use super::ring_end::{FILLER, RingEnd, SECTOR_BYTES};
 use crate::disk::{Disk, DiskFile};
 use crate::file_io::read_exact;
 
 const MAGIC: &[u8; 8] = b"OTTLAJNL";
 const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];
 /// The part of a header block that the checksum covers. It is one sector, which disks write atomically.
-const HEADER_BYTES: usize = 512;
+const HEADER_BYTES: usize = SECTOR_BYTES;
 const RING_START: u64 = 2 * BLOCK_BYTES as u64;
-/// While a new journal file is filled with zeros, it is flushed at intervals of this many bytes. One flush of the whole
+/// While a new journal file is filled, it is flushed at intervals of this many bytes. One flush of the whole
 /// file would delay the flushes of running requests.
 const FILL_SYNC_BYTES: u64 = 2 << 20;
 
@@ -38,6 +42,7 @@ pub(super) struct Header {
     pub(super) tail: u64,
     /// The machine's boot ID when the journal was created; empty if unknown.
     pub(super) boot_id: Vec<u8>,
+    pub(super) end: Option<RingEnd>,
 }
 
 impl Header {
@@ -50,6 +55,12 @@ impl Header {
         out.put_u64(self.tail);
         out.put_u8(boot_id.len() as u8);
         out.put_slice(boot_id);
+        if let Some(end) = self.end {
+            out.put_u8(1);
+            out.put_u64(end.head);
+            out.put_u32(end.head_checksum);
+            out.put_u64(end.zeros_until);
+        }
         checksum.copy_from_slice(&crc32c::crc32c(covered).to_be_bytes());
     }
 
@@ -58,9 +69,15 @@ impl Header {
         let mut rest = covered.strip_prefix(MAGIC)?;
         let (salt, capacity, tail) = (rest.get_u64(), rest.get_u64(), rest.get_u64());
         let boot_id_length = rest.get_u8().into();
+        let (boot_id, mut rest) = rest.split_at(boot_id_length);
+        let end = (rest.get_u8() == 1).then(|| RingEnd {
+            head: rest.get_u64(),
+            head_checksum: rest.get_u32(),
+            zeros_until: rest.get_u64(),
+        });
         let is_plausible = |number: u64| number.is_multiple_of(BLOCK_BYTES as u64) && number < 1 << 62;
         (u32::from_be_bytes(*checksum) == crc32c::crc32c(covered) && is_plausible(capacity) && is_plausible(tail))
-            .then(|| Header { salt, capacity, tail, boot_id: rest[..boot_id_length].to_vec() })
+            .then(|| Header { salt, capacity, tail, boot_id: boot_id.to_vec(), end })
     }
 }
 
@@ -76,7 +93,7 @@ impl JournalFile {
     /// Creates an empty journal of about `size_bytes` whose first frame will be at ring position `tail`. The caller
     /// must fsync the directory.
     ///
-    /// The ring buffer is filled with zeros. Preallocation is not enough, because the first write to a preallocated
+    /// The ring buffer is filled with [`FILLER`]. Preallocation is not enough, because the first write to a preallocated
     /// block changes file system metadata, which a flush then has to write too.
     pub(super) fn create(
         disk: &dyn Disk,
@@ -89,12 +106,13 @@ impl JournalFile {
         let (file, end) = (disk.open_uncached(path)?, RING_START + capacity);
         file.truncate(0)?;
         file.reserve(0, end)?;
-        let mut zeros = AlignedBuffer::new(FRAME_MAX_BYTES);
+        let mut filler = AlignedBuffer::new(FRAME_MAX_BYTES);
+        filler.bytes().fill(FILLER);
         for position in (0..end).step_by(FRAME_MAX_BYTES) {
             if is_cancelled() {
                 return Err(io::ErrorKind::Interrupted.into());
             }
-            file.write_at(&zeros.bytes()[..(end - position).min(FRAME_MAX_BYTES as u64) as usize], position)?;
+            file.write_at(&filler.bytes()[..(end - position).min(FRAME_MAX_BYTES as u64) as usize], position)?;
             if (position + FRAME_MAX_BYTES as u64).is_multiple_of(FILL_SYNC_BYTES) {
                 file.sync()?;
             }
@@ -102,8 +120,8 @@ impl JournalFile {
         file.sync()?;
         // Use `RandomState` to get a random salt; its keys come from the operating system's random source.
         let (salt, boot_id) = (RandomState::new().hash_one(tail), disk.boot_id().unwrap_or_default().into_bytes());
-        let journal = JournalFile { file, header: Header { salt, capacity, tail, boot_id } };
-        journal.move_tail(tail)?;
+        let journal = JournalFile { file, header: Header { salt, capacity, tail, boot_id, end: None } };
+        journal.move_tail(tail, Some(RingEnd::new(tail, &[FILLER; SECTOR_BYTES], 0)))?;
         Ok(journal)
     }
 
@@ -125,8 +143,8 @@ impl JournalFile {
     }
 
     /// Durably discards the frames before `tail`.
-    pub(super) fn move_tail(&self, tail: u64) -> io::Result<()> {
-        self.write_header(&Header { tail, ..self.header.clone() })
+    pub(super) fn move_tail(&self, tail: u64, end: Option<RingEnd>) -> io::Result<()> {
+        self.write_header(&Header { tail, end, ..self.header.clone() })
     }
 
     /// Durably discards all frames, and releases the ring's disk space.
@@ -158,6 +176,13 @@ impl JournalFile {
         let (first, wrapped) = buffer.split_at_mut(until_wrap);
         read_exact(&*self.file, first, file_position)?;
         read_exact(&*self.file, wrapped, RING_START)
+    }
+
+    /// Reads the first sector of the block at a ring position.
+    pub(super) fn read_sector(&self, position: u64) -> io::Result<Vec<u8>> {
+        let mut block = AlignedBuffer::new(BLOCK_BYTES);
+        self.read(block.bytes(), position)?;
+        Ok(block.bytes()[..SECTOR_BYTES].to_vec())
     }
 
     /// Maps a ring position to a file position. Also returns how many of `length` bytes fit before the ring wraps

@@ -18,6 +18,7 @@ mod commit;
 mod file;
 mod frame;
 pub(crate) mod replay;
+mod ring_end;
 
 use std::fmt;
 use std::io;
@@ -34,6 +35,7 @@ use crate::segment::Segment;
 use crate::{format_version, parallel_io};
 use file::JournalFile;
 use frame::FrameBuilder;
+use ring_end::RingEnd;
 
 pub(crate) use frame::Destination;
 
@@ -65,6 +67,8 @@ pub struct Journal {
 struct Ring {
     file: Arc<JournalFile>,
     frame: FrameBuilder,
+    /// See [`RingEnd::zeros_until`].
+    zeros_until: u64,
     /// The ring position at the last checkpoint.
     recent_start: u64,
     /// The segments with entries from `recent_start` on.
@@ -173,7 +177,8 @@ impl Journal {
         })?;
         let capacity = file.header.capacity;
         let (recent, older) = (Vec::new(), Vec::new());
-        *lock(&self.ring) = Some(Ring { file, frame: FrameBuilder::new(), recent_start: start, recent, older });
+        *lock(&self.ring) =
+            Some(Ring { file, frame: FrameBuilder::new(), zeros_until: 0, recent_start: start, recent, older });
         self.capacity.store(capacity, Ordering::Release);
         Ok(())
     }
@@ -211,16 +216,18 @@ impl Journal {
             segments.append(&mut ring.older);
             tail = ring.recent_start;
         }
-        let file = Arc::clone(&ring.file);
-        drop(guard);
         if tail == self.tail.load(Ordering::Acquire) {
             return Ok(());
         }
+        // Read the sector before a commit can change it. If that fails, replay only has less evidence.
+        let (file, head) = (Arc::clone(&ring.file), self.written_bytes());
+        let end = file.read_sector(head).ok().map(|sector| RingEnd::new(head, &sector, ring.zeros_until));
+        drop(guard);
         segments.retain(|(segment, end)| segment.synced_size() < *end);
         let flush = |(segment, end): &(Arc<Segment>, u64)| segment.flush_until(&*self.disk, *end);
         parallel_io::try_for_each(&segments, CHECKPOINT_SEGMENTS_PER_THREAD, flush)
             .map_err(|error| self.fail(error))?;
-        file.move_tail(tail).map_err(|error| self.fail(StorageError::io("write", &self.path())(error)))?;
+        file.move_tail(tail, end).map_err(|error| self.fail(StorageError::io("write", &self.path())(error)))?;
         self.tail.store(tail, Ordering::Release);
         Ok(())
     }

@@ -4,8 +4,8 @@
 //! recovery then reports anything that is still missing as corruption. Replay can be repeated until the journal is
 //! discarded.
 //!
-//! An invalid frame is normally the end of the journal. But if a later commit follows the invalid frame, that frame had
-//! been flushed, so the journal is damaged and any log may lack acknowledged records.
+//! An invalid frame is normally the end of the journal. But if a later commit follows the invalid frame, or the header
+//! shows that the journal cannot end there (`ring_end.rs`), the journal is damaged and any log may lack acknowledged records.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -42,6 +42,9 @@ pub(crate) enum JournalState {
     Absent,
     /// The segments now have all acknowledged records.
     Replayed,
+    /// Like `Replayed`, but the last commit is invalid. It was probably in progress when the power failed, but may have
+    /// been damaged since.
+    Torn,
     /// Acknowledged records may be missing from any log, for the given reason.
     Damaged(String),
 }
@@ -62,7 +65,8 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
         });
     };
     let mut replay = Replay { disk, dir, checkpoints, logs: BTreeMap::new(), conflict: None };
-    let mut damage = read_entries(&journal, &path, |destination, batches| replay.apply(destination, batches))?;
+    let ReadOutcome { mut damage, is_torn } =
+        read_entries(&journal, &path, |destination, batches| replay.apply(destination, batches))?;
     let is_same_boot = disk.boot_id().is_some_and(|boot_id| boot_id.as_bytes() == journal.header.boot_id);
     let logs: Vec<_> = replay.logs.iter().filter_map(|(partition, log)| Some((partition, log.as_ref()?))).collect();
     parallel_io::try_for_each(&logs, LOGS_PER_FLUSH_THREAD, |(_, log)| log.sync())?;
@@ -86,7 +90,8 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     if bytes > 0 {
         info!(journal = %path.display(), bytes, "journal replayed after an unclean shutdown");
     }
-    Ok(damage.or(replay.conflict).map_or(JournalState::Replayed, JournalState::Damaged))
+    let intact = if is_torn && !is_same_boot { JournalState::Torn } else { JournalState::Replayed };
+    Ok(damage.or(replay.conflict).map_or(intact, JournalState::Damaged))
 }
 
 /// Removes a journal that was replayed.
@@ -130,12 +135,18 @@ fn open(disk: &dyn Disk, path: &Path) -> Result<(bool, Option<JournalFile>), Sto
     }
 }
 
-/// Calls `visit` with the entries of all valid frames, in order. Returns a description of any damage.
+struct ReadOutcome {
+    damage: Option<String>,
+    /// Whether a part of the last commit is invalid.
+    is_torn: bool,
+}
+
+/// Calls `visit` with the entries of all valid frames, in order.
 fn read_entries(
     journal: &JournalFile,
     path: &Path,
     mut visit: impl FnMut(&Destination<'_>, &[u8]) -> Result<(), StorageError>,
-) -> Result<Option<String>, StorageError> {
+) -> Result<ReadOutcome, StorageError> {
     let is_truncated = journal.is_truncated().map_err(StorageError::io("read", path))?;
     let mut damage = is_truncated.then(|| "the file was truncated".to_owned());
     let (mut position, end) = (journal.header.tail, journal.header.tail + journal.header.capacity);
@@ -155,7 +166,14 @@ fn read_entries(
         position += buffer.len().next_multiple_of(BLOCK_BYTES) as u64;
         valid_end = position;
     }
-    Ok(damage)
+    let Some(position) = first_invalid.filter(|_| damage.is_none()) else {
+        return Ok(ReadOutcome { damage, is_torn: false });
+    };
+    let sector = journal.read_sector(position).map_err(StorageError::io("read", path))?;
+    let starts_frame = frame::frame_length(&sector, FrameId { salt: journal.header.salt, position }).is_some();
+    let is_destroyed = journal.header.end.is_some_and(|end| !end.is_plausible(position, &sector, starts_frame));
+    let damage = is_destroyed.then(|| "flushed frames were overwritten".to_owned());
+    Ok(ReadOutcome { damage, is_torn: starts_frame || position < valid_end })
 }
 
 /// Reads the frame `id` into `buffer`. Returns false if no such frame starts at its position.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{read_file, write_file};
+use crate::file_io::{read_file, write_unflushed};
 
 const FILE: &str = ".machine-start";
 
@@ -19,7 +19,7 @@ pub(crate) fn has_rebooted(disk: &dyn Disk, dir: &Path, has_partitions: bool) ->
     Ok(recorded.map_or(has_partitions, |recorded| disk.boot_id().is_none_or(|current| current.as_bytes() != recorded)))
 }
 
-/// Durably records the current boot ID.
+/// Records the current boot ID. That needs no flush: whatever a power loss leaves of the file differs from the next ID.
 pub(crate) fn record(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let (recorded, current) = (read_file(disk, &path).map_err(StorageError::io("read", &path))?, disk.boot_id());
@@ -27,5 +27,5 @@ pub(crate) fn record(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     if recorded.as_deref() == Some(current.as_bytes()) {
         return Ok(());
     }
-    write_file(disk, &path, current.as_bytes()).map_err(StorageError::io("write", &path))
+    write_unflushed(disk, &path, current.as_bytes()).map_err(StorageError::io("write", &path))
 }

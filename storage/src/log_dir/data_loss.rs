@@ -4,7 +4,7 @@
 //! [`LogDir::trim_to_intact`], [`LogDir::accept_loss`] and [`LogDir::set_aside_damaged`].
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind, Read, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
@@ -12,14 +12,16 @@ use protocol::Uuid;
 use tracing::warn;
 
 use super::{LogDir, PartitionDir};
+use crate::clock::wall_ms;
 use crate::error::StorageError;
-use crate::file_io::{read_file, remove_file};
+use crate::file_io::{FileReader, read_file, remove_file, replace_file};
 use crate::log::PartitionLog;
+use crate::log::recovery::torn_tail::InvalidTail;
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::partition_metadata;
 use crate::producers::remove_snapshots_beyond;
-use crate::segment::file_name;
-use crate::segment::intact_batches::{segment_bases, visit_intact};
+use crate::segment::intact_batches::{segment_bases, visit_intact, visit_intact_from};
+use crate::segment::{INDEX_SUFFIXES, file_name};
 use crate::topic_partition::TopicPartition;
 
 /// The file with which an operator accepts the loss of all partitions whose directories are missing.
@@ -30,8 +32,9 @@ const ACCEPT_MISSING_FILE: &str = "missing-partitions.accept-loss";
 struct ReadableTail {
     /// The offset after the last intact batch.
     end_offset: i64,
-    /// The bytes of the last segment before its first damage.
+    /// The bytes of the last segment before its first damage, and the offset that they reach.
     intact_bytes: u64,
+    intact_end_offset: i64,
     /// Whether intact batches follow the damage.
     has_hole: bool,
 }
@@ -111,12 +114,13 @@ impl LogDir {
 
     fn readable_tail(&self, dir: &Path, bases: &[i64]) -> Result<ReadableTail, StorageError> {
         let Some(base) = bases.last().copied() else { return Ok(ReadableTail::default()) };
-        let mut readable_tail = ReadableTail { end_offset: base, ..ReadableTail::default() };
+        let mut readable_tail = ReadableTail { end_offset: base, intact_end_offset: base, ..ReadableTail::default() };
         visit_intact(&*self.shared.disk, dir, base, |batch, position| {
             readable_tail.has_hole |=
                 position != readable_tail.intact_bytes || batch.base_offset() < readable_tail.end_offset;
             if !readable_tail.has_hole {
                 readable_tail.intact_bytes += batch.size_bytes() as u64;
+                readable_tail.intact_end_offset = batch.next_offset();
             }
             readable_tail.end_offset = readable_tail.end_offset.max(batch.next_offset());
             ControlFlow::Continue(())
@@ -146,11 +150,55 @@ impl LogDir {
             }
         }
         let readable_tail = self.readable_tail(&dir, &bases)?;
-        if readable_tail.has_hole { Ok(()) } else { self.cap_metadata_at(partition, readable_tail.end_offset) }
+        if readable_tail.has_hole {
+            return Ok(());
+        }
+        self.cap_metadata_at(partition, readable_tail.end_offset)?;
+        last.map_or(Ok(()), |base| self.remove_damaged_bytes(partition, base, readable_tail))
     }
 
-    /// Removes all metadata that says the log extends beyond `end_offset`. Recovery then truncates the data after that
-    /// offset as an incomplete write instead of reporting a loss.
+    /// Removes the bytes of the last segment that are not part of an intact batch, and keeps a copy.
+    fn remove_damaged_bytes(
+        &self,
+        partition: &TopicPartition,
+        base: i64,
+        tail: ReadableTail,
+    ) -> Result<(), StorageError> {
+        let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
+        let path = dir.join(file_name(base, ".log"));
+        let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
+        if file.len().map_err(StorageError::io("read", &path))? == tail.intact_bytes {
+            return Ok(());
+        }
+        let copy = InvalidTail::open(disk, &dir, base, tail.intact_bytes, tail.intact_end_offset)?.keep_copy(wall_ms());
+        warn!(%partition, offset = tail.intact_end_offset, copy, "removing damaged records from the log");
+        if !tail.has_hole {
+            return file
+                .truncate(tail.intact_bytes)
+                .and_then(|()| file.sync())
+                .map_err(StorageError::io("truncate", &path));
+        }
+        // The batches after the damage move, so no saved position in the segment stays valid.
+        self.cap_metadata_at(partition, base)?;
+        INDEX_SUFFIXES.iter().try_for_each(|suffix| remove_file(disk, &dir.join(file_name(base, suffix))))?;
+        // A cleaner offset shows that the log is expected to have gaps.
+        self.shared.checkpoints.set_cleaned_offset(disk, partition, 1)?;
+        let rewritten = replace_file(disk, &path, |out| {
+            io::copy(&mut FileReader::new(file).take(tail.intact_bytes), out)?;
+            let (mut end_offset, mut written) = (tail.intact_end_offset, Ok(()));
+            let visited = visit_intact_from(disk, &dir, base, tail.intact_bytes, |batch, _| {
+                if batch.base_offset() >= end_offset {
+                    (end_offset, written) = (batch.next_offset(), out.write_all(batch.as_bytes()));
+                }
+                if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            });
+            visited.map_err(io::Error::other).and(written)
+        });
+        rewritten.map_err(StorageError::io("write", &path))
+    }
+
+    /// Removes all metadata that says the log extends beyond `end_offset`. Recovery then accepts a log that ends
+    /// there instead of reporting a loss.
     fn cap_metadata_at(&self, partition: &TopicPartition, end_offset: i64) -> Result<(), StorageError> {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         self.needs_recovery().insert(partition.clone());
@@ -183,7 +231,7 @@ impl LogDir {
         disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))
     }
 
-    /// Opens a damaged log with the segments that remain, by calling `open`. If the log is still corrupt, its whole
+    /// Opens a damaged log with the batches that remain, by calling `open`. If the log is still corrupt, its whole
     /// directory is set aside. A log that is left empty continues at its last known end offset. Finally removes the
     /// operator's `.accept-loss` file.
     pub fn accept_loss(
@@ -195,7 +243,14 @@ impl LogDir {
         let known_end =
             self.shared.checkpoints.recovery_point_and_log_start(partition).0.max(self.readable_end(partition));
         if self.has_dir(partition) {
-            manifest::remove(disk, &self.partition_dir(partition))?;
+            let dir = self.partition_dir(partition);
+            manifest::remove(disk, &dir)?;
+            let bases = segment_bases(disk, &dir)?;
+            if let (Some(base), tail @ ReadableTail { has_hole: true, .. }) =
+                (bases.last(), self.readable_tail(&dir, &bases)?)
+            {
+                self.remove_damaged_bytes(partition, *base, tail)?;
+            }
         }
         self.trim_to_intact(partition)?;
         let log = match open() {

@@ -7,6 +7,7 @@ mod journal_damage;
 mod quarantine;
 mod relocation;
 mod rollback;
+mod truncations;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -40,6 +41,7 @@ use crate::segment::mmap_budget::MapBudget;
 use crate::topic_partition::TopicPartition;
 
 pub use quarantine::DamagedCopy;
+use truncations::Truncations;
 
 const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
@@ -66,7 +68,10 @@ pub struct LogDir {
     path: PathBuf,
     shared: Arc<LogDirShared>,
     clean: bool,
+    /// Whether the machine may have rebooted after an unclean shutdown.
+    has_rebooted: bool,
     lost_page_cache: AtomicBool,
+    truncations: Mutex<Truncations>,
     /// Why the journal could not be replayed completely.
     journal_damage: Mutex<Option<String>>,
     /// Logs that still need recovery: they were not opened since an unclean shutdown, or failed to open.
@@ -113,9 +118,14 @@ impl LogDir {
         // Fsync the directory even if nothing was removed above. If the previous process was killed, its unsynced
         // renames are visible now, and a power failure must not revert them.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
-        let journal_damage = match replay::replay(&*disk, path, &checkpoints)? {
+        let (mut truncations, journal) =
+            (Truncations::open(&*disk, path)?, replay::replay(&*disk, path, &checkpoints)?);
+        if matches!(journal, JournalState::Torn | JournalState::Damaged(_)) {
+            truncations.add(&*disk, path, None);
+        }
+        let journal_damage = match journal {
             JournalState::Absent => None,
-            JournalState::Replayed => replay::discard(&*disk, path).map(|()| None)?,
+            JournalState::Replayed | JournalState::Torn => replay::discard(&*disk, path).map(|()| None)?,
             JournalState::Damaged(reason) => Some(reason),
         };
         let (cache, map_budget) = (TailCache::new(limits.tail_cache_bytes), MapBudget::new(limits.mapped_bytes));
@@ -135,10 +145,12 @@ impl LogDir {
             uncheckpointed_bytes,
         };
         let shared = Arc::new(shared);
-        let dir = LogDir {
+        let mut dir = LogDir {
             path: path.to_owned(),
             shared,
             clean,
+            has_rebooted: false,
+            truncations: Mutex::new(truncations),
             // Treat a damaged journal like a reboot that lost the page cache: in both cases the logs may be shorter
             // than what this broker acknowledged.
             lost_page_cache: AtomicBool::new(journal_damage.is_some()),
@@ -151,8 +163,8 @@ impl LogDir {
         dir.check_strays()?;
         if !clean {
             let found = dir.partitions()?;
-            let has_rebooted = boot_id::has_rebooted(&*dir.shared.disk, path, !found.is_empty())?;
-            dir.lost_page_cache.fetch_or(has_rebooted, Ordering::AcqRel);
+            dir.has_rebooted = boot_id::has_rebooted(&*dir.shared.disk, path, !found.is_empty())?;
+            dir.lost_page_cache.fetch_or(dir.has_rebooted, Ordering::AcqRel);
             dir.needs_recovery().extend(found.into_iter().map(|found| found.partition));
         }
         Ok(dir)
@@ -186,8 +198,8 @@ impl LogDir {
         self.lost_page_cache.load(Ordering::Acquire)
     }
 
-    /// Records the current boot ID. Call this after the cluster has been informed of [`LogDir::lost_page_cache`], and
-    /// before writing records that other nodes rely on. A single-node broker need not call it.
+    /// Records the current boot ID. Call this after the logs are recovered and the cluster has been informed of
+    /// [`LogDir::lost_page_cache`]. Without it, the next start after a crash assumes a power loss.
     pub fn record_boot_id(&self) -> Result<(), StorageError> {
         boot_id::record(&*self.shared.disk, &self.path)?;
         self.lost_page_cache.store(false, Ordering::Release);
@@ -283,7 +295,10 @@ impl LogDir {
         let (recovery_point, log_start_offset) = self.shared.checkpoints.recovery_point_and_log_start(partition);
         let recorded = self.shared.inventory.get(partition).filter(|entry| entry.topic_id == topic_id);
         let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
-        let checkpointed = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
+        let has_rebooted = self.has_rebooted;
+        let before_truncation = &|| lock(&self.truncations).add(disk, &self.path, Some(partition));
+        let checkpointed =
+            Checkpointed { clean, has_rebooted, before_truncation, recovery_point, log_start_offset, epochs_checksum };
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;
         if self.shared.checkpoints.cleaned_offset(partition) > recovered.log_end_offset {
             // The cleaner offset is beyond the log end, so it refers to lost records. Reset it, or new records at those

@@ -29,12 +29,23 @@ pub(crate) fn visit_intact(
     disk: &dyn Disk,
     dir: &Path,
     base: i64,
+    visit: impl FnMut(&Batch<'_>, u64) -> ControlFlow<()>,
+) -> Result<(), StorageError> {
+    visit_intact_from(disk, dir, base, 0, visit)
+}
+
+/// Like [`visit_intact`], from `position` on.
+pub(crate) fn visit_intact_from(
+    disk: &dyn Disk,
+    dir: &Path,
+    base: i64,
+    mut position: u64,
     mut visit: impl FnMut(&Batch<'_>, u64) -> ControlFlow<()>,
 ) -> Result<(), StorageError> {
     let path = dir.join(file_name(base, ".log"));
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     let length = file.len().map_err(StorageError::io("read", &path))?;
-    let (mut position, mut is_done) = (0, false);
+    let mut is_done = false;
     loop {
         let scan_end = scan(&*file, &path, position..length, true, |batch, at| {
             if !belongs_to(base, batch.base_offset()) {

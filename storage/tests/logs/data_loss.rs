@@ -164,8 +164,8 @@ fn damage_to_any_auxiliary_file_loses_no_record() {
 #[test]
 fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
     // `field` is a byte position in the batch: 7 is the lowest byte of the base offset, and 15 that of the leader
-    // epoch.
-    for (batch, field) in [(0, 7), (3, 7), (7, 7), (0, 15), (3, 15), (7, 15)] {
+    // epoch. A log with a wrong base offset before its last batch does not open at all (`torn_tail.rs`).
+    for (batch, field) in [(7, 7), (0, 15), (3, 15), (7, 15)] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
         let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
         for _ in 0..8 {

@@ -182,6 +182,49 @@ fn no_log_opens_after_journal_damage_until_the_loss_is_accepted() {
 }
 
 #[test]
+fn overwritten_frames_are_not_taken_for_the_end_of_the_journal() {
+    let (ring, last_frame) = (2 * BLOCK_BYTES as usize, (1 + COMMITS as usize) * BLOCK_BYTES as usize);
+    for (start, byte) in [(ring, 0), (ring, 0x5a), (last_frame, 0)] {
+        let disk = crashed_disk(true);
+        let mut journal = content(&disk, JOURNAL).unwrap();
+        journal[start..].fill(byte);
+        replace(&disk, JOURNAL, &journal);
+        let dir = open_sim(&disk);
+        let error = dir.check_journal().unwrap_err().to_string();
+        assert!(error.contains("flushed frames were overwritten") && dir.was_truncated(&partition(0)), "{error}");
+    }
+}
+
+#[test]
+fn records_of_zeros_from_an_earlier_lap_are_no_damage() {
+    for commits in 20..50 {
+        let disk = SimDisk::default();
+        let dir = open_sim(&disk);
+        let log = flushed_log(&dir, 0, config());
+        dir.journal().create(JOURNAL_BYTES).unwrap();
+        for commit in 0..commits {
+            append_and_commit(&log, &vec![0; 9_000 + 4_000 * (commit % 3)]).unwrap();
+            if commit % 4 == 0 {
+                dir.journal().checkpoint(CheckpointScope::All).unwrap();
+            }
+        }
+        drop((dir, log));
+        disk.restart(&mut Rng::with_seed(0));
+        assert_eq!(open_first(&open_sim(&disk)).unwrap().log_end_offset(), commits as i64 + 1);
+    }
+}
+
+#[test]
+fn invalid_last_frame_makes_every_log_suspect() {
+    assert!(!open_sim(&crashed_disk(true)).was_truncated(&partition(0)));
+    let disk = crashed_disk(true);
+    flip_bit(&disk, (1 + COMMITS as u64) * BLOCK_BYTES + 100);
+    let dir = open_sim(&disk);
+    assert_eq!(open_first(&dir).unwrap().log_end_offset(), COMMITS);
+    assert!(dir.was_truncated(&partition(0)) && dir.was_truncated(&partition(1)));
+}
+
+#[test]
 fn corrupt_frame_loses_nothing_if_the_machine_kept_running() {
     let disk = crashed_disk(false);
     flip_bit(&disk, 3 * BLOCK_BYTES + 100);

@@ -25,6 +25,7 @@ mod recovery;
 mod restart_points;
 mod salvage;
 mod scrub;
+mod torn_tail;
 mod transaction_rules;
 mod transactions;
 mod truncation;

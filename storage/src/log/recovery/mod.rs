@@ -4,11 +4,12 @@
 //! (`segment/restart_point.rs`) tell how far the active segment was flushed. Recovery scans it from the newest
 //! restart point.
 //!
-//! An invalid batch beyond the flushed data is a torn write, and the log is truncated there. An invalid batch anywhere
-//! else is corruption: the log fails to open rather than lose acknowledged records. Recovered data is flushed before
-//! it is served.
+//! An invalid batch beyond those points is truncated if it can be a torn write (`torn_tail.rs`). Any other invalid batch
+//! is corruption: the log fails to open rather than lose acknowledged records. Recovered data is flushed before it is
+//! served.
 
 mod segment_loader;
+pub(crate) mod torn_tail;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -30,17 +31,21 @@ use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
 pub(super) const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
 
 /// The checkpointed state of a log, known before it is opened.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Checkpointed {
+#[derive(Clone, Copy)]
+pub(crate) struct Checkpointed<'a> {
     /// Whether the directory was shut down cleanly.
     pub(crate) clean: bool,
+    /// Whether the machine may have lost power since the log was last written.
+    pub(crate) has_rebooted: bool,
+    /// Records that a torn write is about to be removed.
+    pub(crate) before_truncation: &'a dyn Fn(),
     pub(crate) recovery_point: i64,
     pub(crate) log_start_offset: i64,
     /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
     pub(crate) epochs_checksum: Option<u32>,
 }
 
-impl Checkpointed {
+impl Checkpointed<'_> {
     fn matches_epochs(&self, epochs: &LeaderEpochs) -> bool {
         self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
     }
@@ -82,7 +87,7 @@ pub(crate) fn open(
     dir: &Path,
     config: &LogConfig,
     limits: &SharedLimits,
-    checkpointed: Checkpointed,
+    checkpointed: Checkpointed<'_>,
     now_ms: i64,
 ) -> Result<RecoveredLog, StorageError> {
     let start = checkpointed.log_start_offset.max(0);
@@ -111,28 +116,28 @@ pub(crate) fn open(
         return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, known_epochs)?, ..empty_log(true) });
     };
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
-    let recovery_point = checkpointed.recovery_point;
-    let loader =
-        SegmentLoader { disk, dir, config, limits, manifest, now_ms, next_base: None, recovery_point, epochs_known };
+    let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
+    let loader = SegmentLoader {
+        disk,
+        dir,
+        config,
+        limits,
+        manifest,
+        now_ms,
+        next_base: None,
+        recovery_point,
+        epochs_known,
+        has_rebooted,
+        before_truncation,
+    };
     let mut segments = Vec::with_capacity(bases.len());
     for (base, next) in older.iter().zip(&bases[1..]) {
         let trusted = epochs_known && (checkpointed.clean || *next <= checkpointed.recovery_point);
         let loader = SegmentLoader { next_base: Some(*next), ..loader };
         segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
     }
-    let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };
-    let (end, producers, reread_bytes, is_sealed) = match trusted {
-        Some((segment, end)) => {
-            segments.push(segment);
-            let (producers, has_final_snapshot) = producers_after_clean_shutdown(&loader, &segments, end)?;
-            (end, producers, 0, has_final_snapshot)
-        }
-        None => {
-            let recovered = recover_active(&loader, *active, &segments, &mut epochs)?;
-            segments.push(Arc::new(recovered.segment));
-            (recovered.end, recovered.producers, recovered.read_bytes, false)
-        }
-    };
+    let (end, producers, reread_bytes, is_sealed) =
+        open_active(&loader, *active, checkpointed.clean, &mut segments, &mut epochs)?;
     if end < start {
         let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
@@ -153,6 +158,26 @@ pub(crate) fn open(
         reread_bytes,
         is_sealed,
     })
+}
+
+/// Opens the active segment and adds it to `segments`. Returns the log end offset, the producer state, and the values of
+/// [`RecoveredLog::reread_bytes`] and [`RecoveredLog::is_sealed`].
+fn open_active(
+    loader: &SegmentLoader<'_>,
+    base: i64,
+    is_clean: bool,
+    segments: &mut Vec<Arc<Segment>>,
+    epochs: &mut LeaderEpochs,
+) -> Result<(i64, ProducerStates, u64, bool), StorageError> {
+    let trusted = if loader.epochs_known && is_clean { loader.open_trusted(base)? } else { None };
+    let Some((segment, end)) = trusted else {
+        let recovered = recover_active(loader, base, segments, epochs)?;
+        segments.push(Arc::new(recovered.segment));
+        return Ok((recovered.end, recovered.producers, recovered.read_bytes, false));
+    };
+    segments.push(segment);
+    let (producers, has_final_snapshot) = producers_after_clean_shutdown(loader, segments, end)?;
+    Ok((end, producers, 0, has_final_snapshot))
 }
 
 /// Loads the producer state of a cleanly closed log. Also returns whether the snapshot at offset `end` was intact.

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use protocol::records::Batch;
-use tracing::{info, warn};
+use tracing::warn;
 
+use super::torn_tail::InvalidTail;
 use crate::config::{LogConfig, SharedLimits};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
@@ -30,6 +31,8 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
     pub(crate) epochs_known: bool,
+    pub(crate) has_rebooted: bool,
+    pub(crate) before_truncation: &'a dyn Fn(),
 }
 
 /// An active segment restored to a restart point, a saved position from which recovery can resume. Only the data after
@@ -221,9 +224,9 @@ impl SegmentLoader<'_> {
                 position: scan_end.position,
                 reason: reason.clone(),
             })?;
-            self.check_truncation_allowed(&segment, scan_end.position, end, reason, length)?;
+            self.prepare_truncation(&segment, scan_end.position, end, reason, length)?;
         } else if end < self.recovery_point {
-            self.check_truncation_allowed(&segment, length, end, "flushed records are missing".to_owned(), length)?;
+            self.prepare_truncation(&segment, length, end, "flushed records are missing".to_owned(), length)?;
         }
         epochs.save(self.disk, self.dir)?;
         segment.truncate_stale_index_entries(self.disk)?;
@@ -282,9 +285,8 @@ impl SegmentLoader<'_> {
         Ok(SegmentScan { end, scan_end, has_aborts })
     }
 
-    /// Checks that a torn write may be truncated, which is allowed only beyond the recovery point. An invalid batch
-    /// before that point is corruption.
-    fn check_truncation_allowed(
+    /// Checks that the bytes from `position` on can be a torn write, and keeps a copy of them.
+    fn prepare_truncation(
         &self,
         segment: &Segment,
         position: u64,
@@ -295,11 +297,16 @@ impl SegmentLoader<'_> {
         if end < self.recovery_point {
             return Err(StorageError::Corrupt { path: segment.path().to_owned(), position, reason });
         }
-        let bytes = length - position;
-        info!(
-            segment = %segment.path().display(), position, bytes, reason,
-            "log truncated: removed an incomplete write after a crash; no records acknowledged with acks=all were \
-             affected"
+        let tail = InvalidTail::open(self.disk, self.dir, segment.base_offset(), position, end)?;
+        if tail.is_damage(self.has_rebooted)? {
+            let reason = format!("{reason}, in a batch that was written completely");
+            return Err(StorageError::Corrupt { path: segment.path().to_owned(), position, reason });
+        }
+        (self.before_truncation)();
+        let (bytes, copy) = (length - position, tail.keep_copy(self.now_ms));
+        warn!(
+            segment = %segment.path().display(), offset = end, position, bytes, reason, copy,
+            "log truncated: removed an incomplete write after a crash"
         );
         Ok(())
     }

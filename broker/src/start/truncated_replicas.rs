@@ -1,0 +1,35 @@
+//! Finishes crash recovery by telling the controller which replicas it may have shortened.
+
+use std::sync::Arc;
+
+use state::cluster::{Loss, MetadataVersion};
+use tracing::debug;
+
+use super::BrokerError;
+use super::registration::{replicated_partitions, report_loss};
+use crate::cluster::{Cluster, raise_metadata_version};
+
+/// Call this after the logs are open and before the broker is unfenced, so that no election trusts such a replica.
+pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
+    let (quorum, partitions) = (cluster.quorum(), cluster.partitions());
+    let image = quorum.image();
+    let mut truncated: Vec<_> =
+        image.topics().flat_map(|topic| replicated_partitions(topic, cluster.node_id())).collect();
+    truncated.retain(|local| {
+        let dir = partitions.dir_of((local.topic_id, local.partition.index));
+        dir.is_some_and(|dir| dir.log_dir.was_truncated(&local.partition))
+    });
+    // While a member runs a release without this version, that release's election rules apply.
+    if !truncated.is_empty()
+        && raise_metadata_version(quorum, MetadataVersion::V2, "this broker may have lost records").await.is_ok()
+    {
+        report_loss(quorum, cluster.incarnation(), truncated, Loss::Unflushed).await?;
+    }
+    for dir in partitions.dirs().iter().filter(|dir| dir.is_online()) {
+        // After a failure, as on a full disk, the next start only assumes more than happened.
+        if let Err(error) = dir.log_dir.forget_truncations().and_then(|()| dir.log_dir.record_boot_id()) {
+            debug!(%error, "cannot record that recovery has finished");
+        }
+    }
+    Ok(())
+}

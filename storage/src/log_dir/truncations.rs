@@ -1,0 +1,65 @@
+//! Remembers which logs recovery may have shortened, until the cluster knows.
+//!
+//! A torn write cannot always be told from damage to acknowledged records, so such a replica must not be trusted in an
+//! election. A marker file outlives a crash before the report, and then stands for all logs of the directory.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use tracing::debug;
+
+use super::LogDir;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::file_io::{create_file, read_file, remove_file};
+use crate::mutex::lock;
+use crate::topic_partition::TopicPartition;
+
+const MARKER_FILE: &str = ".unreported-truncation";
+
+/// The logs that recovery may have shortened.
+#[derive(Debug, Default)]
+pub(super) struct Truncations {
+    affects_all: bool,
+    logs: BTreeSet<TopicPartition>,
+}
+
+impl Truncations {
+    pub(super) fn open(disk: &dyn Disk, dir: &Path) -> Result<Truncations, StorageError> {
+        let marker = dir.join(MARKER_FILE);
+        let affects_all = read_file(disk, &marker).map_err(StorageError::io("read", &marker))?.is_some();
+        Ok(Truncations { affects_all, logs: BTreeSet::new() })
+    }
+
+    /// Records that the log of `partition`, or any log, is about to lose its end.
+    pub(super) fn add(&mut self, disk: &dyn Disk, dir: &Path, partition: Option<&TopicPartition>) {
+        if self.is_empty()
+            && let Err(error) = create_file(disk, &dir.join(MARKER_FILE))
+        {
+            debug!(%error, "cannot create {MARKER_FILE}; only this process knows of the truncation");
+        }
+        self.affects_all |= partition.is_none();
+        self.logs.extend(partition.cloned());
+    }
+
+    fn is_empty(&self) -> bool {
+        !self.affects_all && self.logs.is_empty()
+    }
+}
+
+impl LogDir {
+    /// Whether recovery removed bytes from the partition's log, or could not replay all of the journal. Stays true, across
+    /// restarts too, until [`LogDir::forget_truncations`] is called.
+    pub fn was_truncated(&self, partition: &TopicPartition) -> bool {
+        let truncations = lock(&self.truncations);
+        truncations.affects_all || truncations.logs.contains(partition)
+    }
+
+    /// Call this once the cluster knows of all logs for which [`LogDir::was_truncated`] is true.
+    pub fn forget_truncations(&self) -> Result<(), StorageError> {
+        if std::mem::take(&mut *lock(&self.truncations)).is_empty() {
+            return Ok(());
+        }
+        remove_file(&*self.shared.disk, &self.path.join(MARKER_FILE))
+    }
+}
