@@ -122,6 +122,22 @@ async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
     assert!(files(&node.data_dir) == before, "the previous release changed the directory");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+async fn killed_nodes_can_be_upgraded_and_rolled_back_one_at_a_time() {
+    let mut nodes = Supervisor::new(3, &previous_binary(), &SETTINGS);
+    nodes.start_all();
+    let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
+    for program in [PathBuf::from(ottla_path()), previous_binary()] {
+        for id in [1, 2, 3] {
+            nodes.node(id).kill();
+            start_as(&mut nodes, &mut workload, id, &program).await;
+        }
+    }
+    workload.finish(&mut nodes).await;
+    assert_eq!(nodes.restarts, 0, "no node exits on its own");
+}
+
 /// Starts a stopped node with `program`, and waits until it is back in sync.
 async fn start_as(nodes: &mut Supervisor, workload: &mut Workload, id: i32, program: &Path) {
     workload.await_progress(nodes).await;

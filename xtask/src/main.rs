@@ -37,7 +37,7 @@ usage: cargo xtask <command>
   crash [KILLS]                       kill a broker under load KILLS times and check for data loss
   crash cluster [FAULTS]              kill, pause and restart the brokers of a three-node cluster
   crash disks [FAULTS]                damage, roll back and clone the files of a three-node cluster
-  upgrade                             test a rolling upgrade from the previous release and its rollback, under load
+  upgrade [COMMIT]                    test a rolling upgrade from each release and its rollback, under load
   simulate [SEEDS | --seed SEED]      run the metadata quorum on a simulated network, disk and clock
   gate [--build-only]                 check for performance regressions
   mutants [--times N] [NAME...]       inject known bugs and check that a test catches each

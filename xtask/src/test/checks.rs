@@ -311,10 +311,10 @@ const CHECKS: &[CheckSpec] = &[
         name: "upgrade",
         command: &["cargo", "xtask", "upgrade"],
         needs: &["git"],
-        budget_s: 600,
+        budget_s: 1500,
         lane: Lane::Exclusive,
         schedule: Schedule::Long(
-            "builds the previous release from the git history, which takes as long as building this one",
+            "builds two releases from the git history, each of which takes as long as building this one",
         ),
     },
 ];
