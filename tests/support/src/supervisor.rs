@@ -268,10 +268,10 @@ impl Supervisor {
         self.nodes.values_mut().for_each(Node::stop);
     }
 
-    /// Kills all nodes before any of them can react to the loss of another.
+    /// Kills all running nodes before any of them can react to the loss of another.
     pub fn kill_all(&mut self) {
         self.nodes.values_mut().for_each(|node| node.signal(Signal::STOP));
-        self.nodes.values_mut().for_each(Node::kill);
+        self.nodes.values_mut().filter(|node| node.process.is_some()).for_each(Node::kill);
     }
 
     /// Restarts the nodes that exited on their own. Fails the test if one of them panicked.

@@ -463,4 +463,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         test: "recovery::records_with_an_unknown_topic_id_are_kept_as_a_stray",
         consequence: "the next start deletes data that was set aside for the operator",
     },
+    Mutant {
+        name: "damage-taken-for-a-torn-write",
+        file: "storage/src/log/recovery/segment_loader.rs",
+        find: "if tail.is_damage(self.has_rebooted)? {",
+        replace: "if tail.is_damage(self.has_rebooted)? && length == 0 {",
+        package: "storage",
+        target: "logs",
+        test: "torn_tail::flipped_bit_before_intact_batches_is_never_a_torn_write",
+        consequence: "a flipped bit truncates the acknowledged records after it",
+    },
 ];

@@ -1,0 +1,141 @@
+//! One node's wrong clock or retention setting expires nothing.
+
+use client::{ClientError, fetch_committed};
+use test_support::binary_under_test::ottla;
+use test_support::clock_shim::ShiftedClock;
+use test_support::partition_reader::read_partition;
+use test_support::supervisor::Supervisor;
+use test_support::topics::now_ms;
+
+use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, run, until_logged, until_state};
+use crate::workload::segments::segment_paths;
+
+const SETTINGS: [&str; 4] = [
+    "log.retention.check.interval.ms=100",
+    "offsets.retention.check.interval.ms=100",
+    "offsets.topic.num.partitions=3",
+    "log.segment.bytes=1048576",
+];
+/// Enough groups that each node coordinates one.
+const GROUPS: [&str; 3] = ["a", "b", "c"];
+
+/// Restarts node 1 with a shifted clock, and makes it the leader of its partitions again.
+async fn restart_with_clock(nodes: &mut Supervisor, days_ahead: i64) -> ShiftedClock {
+    let clock = ShiftedClock::build(nodes.root(), days_ahead);
+    let node = nodes.node(1);
+    node.stop();
+    node.preload = Some(clock.library.clone());
+    node.start();
+    nodes.wait_until_healthy().await;
+    run(nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
+    until_state(nodes, 1, |leader, _| leader == 1).await;
+    clock
+}
+
+async fn commit_offsets(nodes: &mut Supervisor) {
+    for group in GROUPS {
+        run(
+            nodes,
+            &format!("kafka-consumer-groups --group {group} --topic {TOPIC} --reset-offsets --to-latest --execute"),
+        )
+        .await;
+    }
+}
+
+async fn assert_offsets_are_kept(nodes: &Supervisor) -> Result<(), ClientError> {
+    for group in GROUPS {
+        assert_eq!(fetch_committed(&nodes.client().await, group, None).await?.len(), 1, "group {group}");
+    }
+    Ok(())
+}
+
+/// Waits until each node has checked retention: `leader` deletes a new topic's records by size, and its followers do the same.
+async fn await_retention_checks(nodes: &mut Supervisor, topic: &str, leader: i32) {
+    let replicas = format!("{leader}:{}:{}", leader % 3 + 1, (leader + 1) % 3 + 1);
+    run(
+        nodes,
+        &format!("kafka-topics --create --topic {topic} --replica-assignment {replicas} --config retention.bytes=1"),
+    )
+    .await;
+    produce(nodes, topic, 2, 600_000).await;
+    until_first_segment_is_deleted(nodes, topic).await;
+}
+
+async fn until_first_segment_is_deleted(nodes: &mut Supervisor, topic: &str) {
+    let check = async |nodes: &Supervisor| {
+        let mut segments =
+            nodes.nodes.values().flat_map(|node| segment_paths(&node.data_dir.join(format!("{topic}-0"))));
+        segments
+            .find(|path| path.ends_with("00000000000000000000.log"))
+            .map_or(Ok(()), |path| Err(format!("{path:?} exists")))
+    };
+    nodes.wait_until("every replica deletes its first segment", check).await;
+}
+
+/// The lines of `ottla doctor` about clocks.
+fn clock_findings(nodes: &Supervisor) -> Vec<String> {
+    let output = ottla().args(["doctor", "--read-only", "-b", &nodes.nodes[&2].client_address()]).output().unwrap();
+    String::from_utf8_lossy(&output.stdout).lines().filter(|line| line.contains(" clock ")).map(str::to_owned).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_whose_clock_is_ahead_expires_nothing_until_it_is_corrected() {
+    let mut nodes = one_partition::prepare(&SETTINGS);
+    one_partition::start(&mut nodes).await;
+    let end = produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
+    commit_offsets(&mut nodes).await;
+    let clock = restart_with_clock(&mut nodes, 30).await;
+    until_logged(&mut nodes, 1, "nothing expires on this node").await;
+    await_retention_checks(&mut nodes, "probe", 1).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+    assert_offsets_are_kept(&nodes).await.unwrap();
+    let findings = clock_findings(&nodes);
+    assert!(
+        findings.len() == 1 && findings[0].contains("broker 1 expires no") && findings[0].contains("days ahead"),
+        "{findings:?}"
+    );
+
+    clock.set_days_ahead(0);
+    until_logged(&mut nodes, 1, "clock agrees with the majority's again").await;
+    assert_eq!((clock_findings(&nodes), offsets(&mut nodes, TOPIC).await), (Vec::new(), 0..end));
+    run(&mut nodes, &format!("kafka-configs --alter --topic {TOPIC} --add-config retention.ms=1")).await;
+    until_first_segment_is_deleted(&mut nodes, TOPIC).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_node_stores_while_its_clock_is_behind_does_not_expire_early() {
+    let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["log.message.timestamp.type=LogAppendTime"]].concat());
+    one_partition::start(&mut nodes).await;
+    commit_offsets(&mut nodes).await;
+    let _clock = restart_with_clock(&mut nodes, -30).await;
+    until_logged(&mut nodes, 1, "days behind").await;
+    let end = produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
+    commit_offsets(&mut nodes).await;
+    let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
+    assert!(records.iter().all(|record| record.timestamp_ms.abs_diff(now_ms()) < 600_000), "{records:?}");
+
+    nodes.node(1).stop();
+    nodes.node(1).start();
+    nodes.wait_until_healthy().await;
+    await_retention_checks(&mut nodes, "probe", 2).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+    assert_offsets_are_kept(&nodes).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_ignores_its_own_retention_settings() {
+    let mut nodes = one_partition::prepare(&SETTINGS);
+    nodes.node(2).settings.extend(["log.retention.ms=1", "log.retention.bytes=1"].map(str::to_owned));
+    one_partition::start(&mut nodes).await;
+    let end = produce(&nodes, TOPIC, 3, 600_000).await;
+    await_retention_checks(&mut nodes, "probe", 2).await;
+
+    let node = nodes.node(2);
+    node.stop();
+    node.settings.retain(|setting| !setting.ends_with("=1"));
+    node.start();
+    nodes.wait_until_healthy().await;
+    nodes.node(1).stop();
+    until_state(&mut nodes, 2, |leader, _| leader == 2).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+}

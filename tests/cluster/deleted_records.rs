@@ -1,0 +1,64 @@
+//! An acknowledged DeleteRecords stays in effect, whichever replica leads after a crash of all nodes.
+
+use protocol::ErrorCode;
+use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use test_support::supervisor::{Supervisor, request};
+
+use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, until_state};
+
+/// Inside the first segment, so that only the checkpoints record the deletion.
+const START: i64 = 5;
+
+async fn start_with_records() -> (Supervisor, i64) {
+    let mut nodes = one_partition::prepare(&[]);
+    one_partition::start(&mut nodes).await;
+    let end = produce(&nodes, TOPIC, 10, RECORD_BYTES).await;
+    (nodes, end)
+}
+
+async fn delete(nodes: &Supervisor, leader: i32, timeout_ms: i32) -> Result<(), String> {
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: START }];
+    let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
+    let response =
+        request(&nodes.nodes[&leader].client_address(), &DeleteRecordsRequest { topics, timeout_ms }).await?;
+    let code = response.topics[0].partitions[0].error_code;
+    if code.is_error() { Err(code.to_string()) } else { Ok(()) }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_survives_when_the_followers_return_first() {
+    let (mut nodes, end) = start_with_records().await;
+    nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
+    nodes.kill_all();
+    [2, 3].into_iter().for_each(|id| nodes.node(id).start());
+    until_state(&mut nodes, 2, |leader, isr| leader > 1 && isr.len() == 2).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn elected_replica_repeats_a_deletion_that_it_missed() {
+    let (mut nodes, end) = start_with_records().await;
+    nodes.node(1).stop();
+    until_state(&mut nodes, 2, |leader, isr| leader == 2 && isr.len() == 2).await;
+    nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 2, 4_000).await).await;
+    nodes.kill_all();
+    [1, 3].into_iter().for_each(|id| nodes.node(id).start());
+    // Both logs end at the same offset, so the preferred replica wins.
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_is_not_acknowledged_while_an_eligible_replica_is_down() {
+    let (mut nodes, _) = start_with_records().await;
+    one_partition::run(
+        &mut nodes,
+        &format!("kafka-configs --alter --topic {TOPIC} --add-config min.insync.replicas=3"),
+    )
+    .await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    assert_eq!(delete(&nodes, 1, 300).await, Err(ErrorCode::REQUEST_TIMED_OUT.to_string()));
+    nodes.node(3).start();
+    nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
+}

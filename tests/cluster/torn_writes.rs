@@ -1,0 +1,41 @@
+//! A replica whose log end is damaged after a crash is not elected while an intact replica is down.
+
+use std::fs;
+
+use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, until_logged, until_state};
+use crate::workload::segments::segment_paths;
+
+/// Only nodes 1 and 2 have the last records when all nodes crash. Node 1's segment is damaged, and node 2 returns last.
+async fn assert_intact_replica_wins(damage: impl Fn(&mut Vec<u8>)) {
+    let mut nodes = one_partition::prepare(&[]);
+    one_partition::start(&mut nodes).await;
+    produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |_, isr| isr == [1, 2]).await;
+    let end = produce(&nodes, TOPIC, 10, RECORD_BYTES).await;
+    nodes.kill_all();
+
+    let data_dir = nodes.node(1).data_dir.clone();
+    // The crash comes before the next checkpoint, however slow this machine is.
+    let _ = fs::remove_file(data_dir.join("recovery-point-offset-checkpoint"));
+    let segment = segment_paths(&data_dir.join(format!("{TOPIC}-0"))).pop().unwrap();
+    let mut bytes = fs::read(&segment).unwrap();
+    damage(&mut bytes);
+    fs::write(segment, bytes).unwrap();
+
+    [1, 3].into_iter().for_each(|id| nodes.node(id).start());
+    until_logged(&mut nodes, 3, "brokers [2] are down and may have committed records").await;
+    nodes.node(2).start();
+    nodes.wait_until_healthy().await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn flipped_bit_beyond_the_recovery_point_is_repaired_from_the_intact_replica() {
+    assert_intact_replica_wins(|segment| segment[5 * RECORD_BYTES] ^= 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_truncated_what_looks_like_a_torn_write_is_not_trusted() {
+    assert_intact_replica_wins(|segment| segment.truncate(5 * RECORD_BYTES)).await;
+}
