@@ -1,7 +1,7 @@
 //! `ottla cluster recover`: recovers a cluster from one data directory, and shows what the recovery may lose.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
@@ -13,9 +13,12 @@ use crate::terminal_output::{OutputArgs, commas, print_as};
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// The data directory (log.dirs) of a stopped node; of several, the one that has ottla-metadata
+    /// The data directory (log.dirs) of a stopped node
     #[arg(value_name = "DATA_DIR")]
     dir: PathBuf,
+    /// The node's other directories; required unless all are where the node last used them
+    #[arg(value_name = "OTHER_DIR")]
+    other_dirs: Vec<PathBuf>,
     /// Perform the recovery; without this flag, the command only prints the plan
     #[arg(long)]
     execute: bool,
@@ -48,8 +51,18 @@ struct PartitionReport {
 
 pub(crate) fn run(args: &RecoverArgs) -> Outcome {
     let step = if args.execute { raft::recover } else { raft::plan_recovery };
-    let plan = step(&raft::OsDisk, &args.dir).map_err(|error| Failure::Input(error.to_string()))?;
+    let mut dirs: Vec<PathBuf> = [&args.dir].into_iter().chain(&args.other_dirs).flat_map(|dir| split(dir)).collect();
+    let data_dir = dirs.remove(dirs.iter().position(|dir| dir.join(raft::METADATA_DIR).exists()).unwrap_or(0));
+    let plan = step(&raft::OsDisk, &data_dir, &dirs).map_err(|error| Failure::Input(error.to_string()))?;
     print_as(args.output, &RecoveryReport::from_plan(plan, args.execute), RecoveryReport::text)
+}
+
+/// Splits a value of `log.dirs` into its directories. Returns at least one path.
+fn split(dir: &Path) -> Vec<PathBuf> {
+    match dir.to_str().filter(|_| !dir.exists()) {
+        Some(list) => list.split(',').map(|dir| PathBuf::from(dir.trim())).collect(),
+        None => vec![dir.to_owned()],
+    }
 }
 
 impl PartitionReport {

@@ -15,6 +15,8 @@ use crate::state_machine::StateMachine;
 use crate::wal::WalStore;
 use crate::{dir_listing, format_version, release_marker, runtime};
 
+pub(crate) const LOCK_FILE: &str = ".lock";
+
 /// A directory lock, released on drop.
 pub(crate) type DirectoryLock = Box<dyn Send + Sync>;
 
@@ -137,7 +139,10 @@ fn repair_identity(config: &QuorumConfig) -> Result<(), RaftError> {
     if meta.node_id != config.node_id || config.cluster_id.as_ref().is_some_and(|id| *id != meta.cluster_id) {
         return Ok(());
     }
-    format_version::repair(disk, dir)?;
+    if let Some(version) = format_version::version_before_damage(disk, dir)? {
+        let _locks = (lock(disk, dir)?, lock(disk, &dir.join(METADATA_DIR))?);
+        storage::format_version::restore(disk, dir, version).map_err(RaftError::io("write to", dir))?;
+    }
     format_version::check(disk, dir)?;
     if MetaProperties::read_any(disk, dir)?.as_ref() == Some(&meta) {
         return Ok(());
@@ -172,6 +177,11 @@ pub(crate) fn read_identity(config: &QuorumConfig) -> Result<Option<MetaProperti
 pub(crate) fn write_identity(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     file_io::create_dir(disk, dir).map_err(RaftError::io("create", dir))?;
     let _lock = lock(disk, dir)?;
+    write_identity_locked(disk, dir, properties)
+}
+
+/// Like [`write_identity`], for a caller that holds the directory's lock.
+pub(crate) fn write_identity_locked(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     // A release that reads only format 1 would ignore these ids, and appear in the quorum as another member.
     if properties.member_id.is_some() || properties.recovery.count > 0 {
         format_version::raise(disk, dir, format_version::V2)?;
@@ -242,7 +252,7 @@ pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, state_machine: &StateMa
 }
 
 pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<DirectoryLock, RaftError> {
-    let path: PathBuf = dir.join(".lock");
+    let path: PathBuf = dir.join(LOCK_FILE);
     disk.lock(&path).map_err(|error| match error.kind() {
         ErrorKind::WouldBlock => RaftError::InUse { path: dir.to_owned() },
         _ => RaftError::io("lock", &path)(error),

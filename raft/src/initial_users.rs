@@ -11,6 +11,7 @@ use state::cluster::{Image, ScramAlteration, StoredScramCredential};
 use storage::file_io;
 
 use crate::config::QuorumConfig;
+use crate::data_dir;
 use crate::error::RaftError;
 
 const FILE_NAME: &str = "ottla-first-users";
@@ -50,6 +51,7 @@ pub fn write_initial_users(config: &QuorumConfig, users: Vec<InitialUser>) -> Re
     }
     let path = config.dir.join(FILE_NAME);
     let content = serde_json::to_vec(&alterations).map_err(|error| RaftError::Config(error.to_string()))?;
+    let _lock = data_dir::lock(&*config.disk, &config.dir)?;
     file_io::write_file(&*config.disk, &path, &content).map_err(RaftError::io("write", &path))?;
     config.disk.restrict_permissions(&path);
     Ok(())

@@ -41,6 +41,7 @@ mod quorum_change;
 mod quorum_description;
 mod recover;
 mod release_marker;
+mod replayed_metadata;
 mod runtime;
 mod server;
 mod snapshot;

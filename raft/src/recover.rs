@@ -6,22 +6,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use openraft::{CommittedLeaderId, EntryPayload};
+use openraft::CommittedLeaderId;
 use state::cluster::{Image, RecoveryOutcome};
+use storage::dir_set::StoppedNode;
 use storage::salvage::{self, PartitionPlan};
-use storage::{Disk, StorageError, dir_set, file_io};
+use storage::{Disk, StorageError, file_io};
 
 use crate::config::{JOINED_FILE, METADATA_DIR};
 use crate::data_dir::{self, DirectoryLock};
 use crate::data_dir_state::NodeState;
-use crate::dir_listing::list;
 use crate::error::RaftError;
 use crate::meta_properties::{MetaProperties, RecoveryId, random_uuid};
 use crate::quarantine::set_aside;
+use crate::replayed_metadata::ReplayedMetadata;
 use crate::transport::peer_positions;
 use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, is_dynamic, node_id};
-use crate::wal::{self, Checkpoint, SalvagedLog};
-use crate::{format_version, release_marker, snapshot};
+use crate::{format_version, release_marker, snapshot, wal};
 
 /// What a recovery from one data directory keeps and may lose.
 #[derive(Clone, Debug)]
@@ -69,41 +69,27 @@ pub struct RecoveredPartition {
 /// Reports what [`recover`] would do, and changes nothing.
 ///
 /// # Errors
-/// If the directory is in use, is not a data directory, or has no readable metadata.
-pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
-    let metadata = SalvagedMetadata::read(disk, data_dir)?;
-    Ok(metadata.plan(in_each_log_dir(disk, data_dir, salvage::plan)?))
+/// If a directory is in use, missing or another node's, or `data_dir` has no readable metadata.
+pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path, other_dirs: &[PathBuf]) -> Result<RecoveryPlan, RaftError> {
+    let metadata = SalvagedMetadata::read(disk, data_dir, other_dirs)?;
+    Ok(metadata.plan(metadata.in_each_dir(disk, salvage::plan)?))
 }
 
-/// Makes this directory's node the only voter of its cluster.
+/// Makes the node whose metadata is in `data_dir` the only voter of its cluster. `other_dirs` are the node's other log
+/// directories. They may be omitted if all directories are where the node last used them.
 ///
 /// # Errors
 /// See [`plan_recovery`]. Also fails on I/O errors.
-pub fn recover(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
-    let metadata = SalvagedMetadata::read(disk, data_dir)?;
+pub fn recover(disk: &dyn Disk, data_dir: &Path, other_dirs: &[PathBuf]) -> Result<RecoveryPlan, RaftError> {
+    let metadata = SalvagedMetadata::read(disk, data_dir, other_dirs)?;
     if format_version::check(disk, data_dir)? == Some(format_version::V1) {
         release_marker::discard_outdated_files(disk, data_dir)?;
     }
-    let plan = metadata.plan(in_each_log_dir(disk, data_dir, salvage::apply)?);
+    let plan = metadata.plan(metadata.in_each_dir(disk, salvage::apply)?);
     Ok(RecoveryPlan { old_metadata: Some(metadata.rewrite(disk, data_dir)?), ..plan })
 }
 
-/// Runs a salvage step in each log directory of the node whose metadata is in `data_dir`.
-fn in_each_log_dir(
-    disk: &dyn Disk,
-    data_dir: &Path,
-    step: fn(&dyn Disk, &Path) -> Result<Vec<PartitionPlan>, StorageError>,
-) -> Result<Vec<PartitionPlan>, StorageError> {
-    let mut logs = Vec::new();
-    for dir in dir_set::recorded_dirs(disk, data_dir)? {
-        logs.extend(step(disk, &dir)?);
-    }
-    // A directory can still list a partition that has moved. Put the longest log last, so that the plan shows it.
-    logs.sort_by_key(|log| log.end_offset);
-    Ok(logs)
-}
-
-/// Everything that is readable in `ottla-metadata`.
+/// Everything that is readable in `ottla-metadata`, and the node's directories, all of which are locked.
 struct SalvagedMetadata {
     meta: MetaProperties,
     image: Image,
@@ -111,11 +97,12 @@ struct SalvagedMetadata {
     last: LogId,
     term: u64,
     unreadable_entries: u64,
-    _lock: DirectoryLock,
+    dirs: Vec<PathBuf>,
+    _locks: Vec<DirectoryLock>,
 }
 
 impl SalvagedMetadata {
-    fn read(disk: &dyn Disk, data_dir: &Path) -> Result<SalvagedMetadata, RaftError> {
+    fn read(disk: &dyn Disk, data_dir: &Path, other_dirs: &[PathBuf]) -> Result<SalvagedMetadata, RaftError> {
         let dir = data_dir.join(METADATA_DIR);
         let mismatch = |reason: &str| RaftError::Mismatch { path: data_dir.to_owned(), reason: reason.to_owned() };
         if disk.list(&dir).is_err() {
@@ -131,29 +118,36 @@ impl SalvagedMetadata {
         let meta =
             copy.or(file).ok_or_else(|| mismatch("meta.properties is missing or damaged: restore it from a backup"))?;
 
-        let snapshots = list(disk, &dir, ".snapshot")?;
-        let newest = snapshots.iter().rev().find_map(|path| snapshot::read(disk, path).ok());
-        let (mut image, SnapshotMeta { last_log_id: mut last, last_membership: mut membership, .. }) =
-            newest.map(|loaded| (loaded.image, loaded.meta)).unwrap_or_default();
-        let mut log = SalvagedLog::read(disk, &dir)?;
-        let mut unreadable_entries = 0;
-        let next_index = |last: Option<LogId>| last.map_or(0, |last| last.index + 1);
-        // Entries that are not known to be committed are kept too: the lost voters may have committed them.
-        for (index, entry) in log.entries.split_off(&next_index(last)) {
-            unreadable_entries += index - next_index(last);
-            last = Some(entry.log_id);
-            match entry.payload {
-                EntryPayload::Blank => {}
-                EntryPayload::Normal(proposal) => proposal.0.iter().for_each(|command| drop(image.apply(command))),
-                EntryPayload::Membership(members) => membership = Membership::new(last, members),
-            }
-        }
-        let committed = Checkpoint::read(disk, &dir)?.and_then(|checkpoint| checkpoint.committed).max(log.committed);
-        unreadable_entries += next_index(committed).saturating_sub(next_index(last));
+        let ReplayedMetadata { image, membership, last, term, unreadable_entries } =
+            ReplayedMetadata::read(disk, &dir)?;
         let last = last
             .ok_or_else(|| mismatch("the directory has no readable metadata: recover from another node's directory"))?;
-        let term = log.term.max(last.leader_id.term);
-        Ok(SalvagedMetadata { meta, image, membership, last, term, unreadable_entries, _lock: lock })
+        let node = StoppedNode {
+            metadata_dir: data_dir,
+            other_dirs,
+            cluster_id: &meta.cluster_id,
+            node_id: meta.node_id,
+            directory_id: meta.directory_id,
+        };
+        let mut dirs = node.other_log_dirs(disk)?;
+        dirs.push(data_dir.to_owned());
+        let locks = dirs.iter().map(|dir| data_dir::lock(disk, dir)).chain([Ok(lock)]).collect::<Result<_, _>>()?;
+        Ok(SalvagedMetadata { meta, image, membership, last, term, unreadable_entries, dirs, _locks: locks })
+    }
+
+    /// Runs a salvage step in each of the node's directories.
+    fn in_each_dir(
+        &self,
+        disk: &dyn Disk,
+        step: fn(&dyn Disk, &Path) -> Result<Vec<PartitionPlan>, StorageError>,
+    ) -> Result<Vec<PartitionPlan>, StorageError> {
+        let mut logs = Vec::new();
+        for dir in &self.dirs {
+            logs.extend(step(disk, dir)?);
+        }
+        // A directory can still list a partition that has moved. Put the longest log last, so that the plan shows it.
+        logs.sort_by_key(|log| log.end_offset);
+        Ok(logs)
     }
 
     fn voters(&self) -> BTreeSet<i32> {
@@ -204,7 +198,7 @@ impl SalvagedMetadata {
         // Write the new recovery id first, so that the rewritten log never appears under the old id.
         self.meta.recovery = RecoveryId { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
-        data_dir::write_identity(disk, data_dir, &self.meta)?;
+        data_dir::write_identity_locked(disk, data_dir, &self.meta)?;
 
         self.image.recover(self.meta.node_id, &voters);
         let own_member = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);

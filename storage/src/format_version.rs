@@ -23,6 +23,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use tracing::warn;
+
 use crate::disk::Disk;
 use crate::file_io::{read_file, write_file};
 use crate::mutex::lock;
@@ -61,6 +63,27 @@ pub fn parse(content: &[u8]) -> Option<u32> {
 /// Must complete before writing anything that needs `version`. Thread-safe; blocks on disk I/O.
 pub fn raise(disk: &dyn Disk, dir: &Path, version: u32) -> io::Result<()> {
     update(disk, dir, |format| Format { version: format.version.max(version), ..format })
+}
+
+/// Like [`raise`], but also replaces a version that this release does not know, and does not flush an intact file. The
+/// caller must hold the directory's lock, and know that no newer release has used it.
+pub fn restore(disk: &dyn Disk, dir: &Path, version: u32) -> io::Result<()> {
+    let found = read(disk, dir)?.map(|format| format.version).filter(|found| (V1..=NEWEST).contains(found));
+    if found >= Some(version) {
+        return Ok(());
+    }
+    // Another thread may have raised the version since it was read.
+    let known = |found: u32| if found <= NEWEST { found } else { V1 };
+    update(disk, dir, |format| Format { version: known(format.version).max(version), ..format })?;
+    if found.is_none() {
+        warn!(dir = %dir.display(), "{FILE_NAME} was missing or damaged; restored it; check the disk");
+    }
+    Ok(())
+}
+
+/// Whether one flipped bit in the file turns the version `expected` into `found`. The file has no checksum.
+pub fn is_flipped(found: u32, expected: u32) -> bool {
+    found < 10 && (found ^ expected).is_power_of_two()
 }
 
 /// The version of the data directory `dir`.

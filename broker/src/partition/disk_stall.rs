@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use storage::dir_set::IDENTITY_FILE;
+use storage::dir_set::check_present;
 use storage::{Disk, OsDisk, PendingOperation, slowest_disk_operation};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -157,6 +157,7 @@ impl Watchdog {
     fn start_probe(&self) -> Option<JoinHandle<()>> {
         let partitions = Arc::clone(self.probed.as_ref()?);
         Some(spawn_blocking(move || {
+            partitions.dir_set.repair_files();
             for dir in partitions.dirs() {
                 if partitions.dir_set.tracks_replicas() {
                     dir.probe();
@@ -175,7 +176,7 @@ impl LocalDir {
     pub(super) fn probe(&self) -> bool {
         let path = self.log_dir.path();
         // Look for the identity first, so that nothing is written to the mount point of a disk that was unmounted.
-        let write = || OsDisk.open(&path.join(IDENTITY_FILE), false).and_then(|_| write_probe(path));
+        let write = || check_present(&OsDisk, path).and_then(|()| write_probe(path));
         if self.is_online()
             && let Err(error) = write()
             && !Errno::from_io_error(&error).is_some_and(|errno| RESOURCE_ERRORS.contains(&errno))

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use raft::{METADATA_DIR, Quorum};
 use state::cluster::MetadataVersion;
-use storage::dir_set::{DirSet, DirSetConfig};
-use storage::{LogDir, OsDisk, StorageError, format_version};
+use storage::dir_set::{DirSet, DirSetConfig, check_new_metadata_dir, was_used};
+use storage::{Disk, LogDir, OsDisk, StorageError};
 
 use super::BrokerError;
 use crate::cluster::new_id;
@@ -22,6 +22,9 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), BrokerError> {
     }
     if let Some(bucket) = config.backup.bucket.as_deref().and_then(bucket::directory_of) {
         all.iter().try_for_each(|dir| reject_nested_bucket(&bucket, dir))?;
+    }
+    if !metadata_dir.join(METADATA_DIR).exists() {
+        check_new_metadata_dir(&OsDisk, paths, metadata_dir, config.membership.is_some())?;
     }
     paths.iter().try_for_each(|path| reject_foreign_data_dir(config, path))
 }
@@ -65,9 +68,9 @@ fn real_path(path: &Path) -> PathBuf {
 /// aside as belonging to no known topic, and the program that wrote the directory could no longer find its partitions.
 fn reject_foreign_data_dir(config: &BrokerConfig, path: &Path) -> Result<(), BrokerError> {
     // A cluster member can fetch the metadata log from its peers, so for a member it is enough that the directory has
-    // Ottla's format version file, which Apache Kafka does not write.
-    let has_metadata = config.membership.is_some() || config.data_dir().join(METADATA_DIR).exists();
-    if path.join(METADATA_DIR).exists() || has_metadata && path.join(format_version::FILE_NAME).exists() {
+    // Ottla's own files, which Apache Kafka does not write.
+    let has_metadata = config.membership.is_some() || has_log_files(&config.data_dir().join(METADATA_DIR));
+    if path.join(METADATA_DIR).exists() || has_metadata && was_used(&OsDisk, path) {
         return Ok(());
     }
     match LogDir::any_partition(&OsDisk, path) {
@@ -78,6 +81,12 @@ fn reject_foreign_data_dir(config: &BrokerConfig, path: &Path) -> Result<(), Bro
         // Any other directory that cannot be read goes offline when it is opened.
         Ok(None) | Err(_) => Ok(()),
     }
+}
+
+/// Whether `dir` has any part of a metadata log. The directory alone may be the mount point of an absent disk.
+fn has_log_files(dir: &Path) -> bool {
+    let is_log_file = |(name, _): &(String, bool)| name.starts_with("wal") || name.starts_with("snapshot-");
+    OsDisk.list(dir).is_ok_and(|names| names.iter().any(is_log_file))
 }
 
 /// Opens the log directories of the node that `quorum` identifies. `is_new_dir` tells whether this start has created

@@ -310,7 +310,7 @@ fn recover(world: &mut World, survivor: usize) {
     world.members.clone().into_iter().for_each(|node| world.kill(node));
     world.trace_event(&format!("recover from {survivor}"));
     let volume = world.machine(survivor).volume.clone();
-    raft::recover(&volume, Path::new(DATA_DIR)).unwrap();
+    raft::recover(&volume, Path::new(DATA_DIR), &[]).unwrap();
     world.rewind_to(&Image::default());
     world.start(survivor);
     world.expect_progress(20_000);

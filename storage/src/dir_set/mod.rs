@@ -4,9 +4,13 @@
 //! opened only in the directory that the table names, so one whose directory is absent is never mistaken for a new,
 //! empty replica.
 
+mod absent_metadata;
+mod identity;
 mod moves;
+mod offline;
 mod opening;
 mod reconcile;
+mod repair;
 mod replica_table;
 
 use std::collections::BTreeMap;
@@ -23,9 +27,13 @@ use crate::error::StorageError;
 use crate::log_dir::LogDir;
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
+use repair::NodeLabels;
 use replica_table::{ReplicaEntry, ReplicaTable, WriteFailure};
 
-pub use opening::{DirSetConfig, IDENTITY_FILE, recorded_dirs};
+pub use absent_metadata::check_new_metadata_dir;
+pub use identity::{check_present, was_used};
+pub use offline::StoppedNode;
+pub use opening::DirSetConfig;
 pub use replica_table::ReplicaKey;
 
 /// The maximum number of remembered directory preferences for replicas that do not exist yet.
@@ -110,7 +118,8 @@ pub struct DirSet {
 
 #[derive(Debug)]
 struct StoredTable {
-    disk: FailStopDisk,
+    disk: Arc<dyn Disk>,
+    labels: NodeLabels,
     /// Whether the metadata directory accepts writes.
     state: Arc<LogDirState>,
     metadata_dir: PathBuf,
@@ -123,10 +132,15 @@ struct StoredTable {
 }
 
 impl StoredTable {
+    /// The disk for writing to the metadata directory.
+    fn fail_stop_disk(&self) -> FailStopDisk {
+        FailStopDisk::new(Arc::clone(&self.disk), Arc::clone(&self.state))
+    }
+
     fn write(&self, table: &ReplicaTable) -> Result<(), WriteFailure> {
         // If the disk was unmounted, the file would be written to its mount point, where no later start finds it.
         self.state.check().map_err(|error| WriteFailure { error, may_be_stored: false })?;
-        table.write(&self.disk, &self.metadata_dir)?;
+        table.write(&self.fail_stop_disk(), &self.metadata_dir)?;
         self.exists.store(true, Ordering::Release);
         Ok(())
     }
@@ -143,13 +157,15 @@ impl DirSet {
         dirs: Vec<ListedDir>,
         disk: Arc<dyn Disk>,
         metadata_dir: &Path,
+        labels: NodeLabels,
         table: ReplicaTable,
         exists: bool,
     ) -> DirSet {
         let log_dir = dirs.iter().find(|dir| dir.path == metadata_dir).and_then(ListedDir::log_dir);
         let state = log_dir.map(|log_dir| log_dir.shared_state()).unwrap_or_default();
         let table = StoredTable {
-            disk: FailStopDisk::new(disk, Arc::clone(&state)),
+            disk,
+            labels,
             state,
             metadata_dir: metadata_dir.to_owned(),
             exists: AtomicBool::new(exists),
@@ -278,6 +294,10 @@ impl DirSet {
         let _writing = lock(&stored.writing);
         stored.write(&self.snapshot())
     }
+}
+
+fn unusable(path: &Path, reason: String) -> StorageError {
+    StorageError::UnusableDir { path: path.to_owned(), reason }
 }
 
 /// Chooses directories for new replicas.

@@ -1,7 +1,6 @@
 //! Opens the directories of `log.dirs` at startup: checks their identity, formats new ones, and decides which are
 //! offline.
 
-use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,18 +8,17 @@ use std::sync::Arc;
 use protocol::Uuid;
 use tracing::{info, warn};
 
+use super::identity::{DirIdentity, DirLabel, IDENTITY_FILE, check_format};
+use super::repair::NodeLabels;
 use super::replica_table::{DirRecord, ReplicaTable, absolute};
-use super::{DirSet, ListedDir};
+use super::{DirSet, ListedDir, unusable};
 use crate::config::SharedLimits;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{self, read_file, write_file};
+use crate::file_io;
 use crate::format_version;
 use crate::log_dir::{LogDir, parse_dir_name};
 use crate::metadata_files::partition_inventory::Inventory;
-
-/// The file that identifies a directory, in Kafka's format.
-pub const IDENTITY_FILE: &str = "meta.properties";
 
 /// A node's directories and identity.
 pub struct DirSetConfig<'a> {
@@ -47,14 +45,20 @@ impl DirSet {
     /// Fails if a directory is in use, belongs to another node or is listed twice, if the metadata directory or all
     /// log directories are unusable, or if the node cannot change from one directory to these.
     pub fn open(disk: Arc<dyn Disk>, config: &DirSetConfig<'_>) -> Result<DirSet, StorageError> {
-        let stored = ReplicaTable::read(&*disk, config.metadata_dir)?;
-        if stored.is_none() && config.paths == [config.metadata_dir] {
+        let (stored, known) = read_table(&*disk, config.metadata_dir)?;
+        if known.is_none() && config.paths == [config.metadata_dir] {
             return Ok(DirSet::single(LogDir::open(disk, config.metadata_dir, config.limits)?));
         }
         if stored.is_none() {
             check_first_use(&*disk, config)?;
         }
-        let opener = Opener { disk: &disk, config, table: stored.as_ref() };
+        let metadata_id = DirIdentity::read(&*disk, config.metadata_dir)?.map_or(Uuid::ZERO, |identity| identity.id);
+        let labels = NodeLabels {
+            cluster_id: config.cluster_id.to_owned(),
+            node_id: config.node_id,
+            metadata_dir: (metadata_id, DirRecord::at(&*disk, config.metadata_dir)),
+        };
+        let opener = Opener { disk: &disk, config, labels: &labels, table: known.as_ref() };
         let identities: Vec<_> = config.paths.iter().map(|path| opener.read_identity(path)).collect();
         let found_ids: Vec<Uuid> = identities.iter().flatten().flatten().copied().collect();
         // Check every identity before modifying any directory.
@@ -81,10 +85,9 @@ impl DirSet {
         if dirs.iter().all(|dir| dir.log_dir().is_none()) {
             return Err(unusable(&config.paths[0], "no directory of log.dirs is online; check the disks".to_owned()));
         }
-        let mut table = stored.clone().unwrap_or_default();
+        let mut table = known.unwrap_or_default();
         for dir in dirs.iter().filter(|dir| dir.log_dir().is_some()) {
-            let mount_checksum = mount_checksum(&*disk, &dir.path);
-            table.dirs.insert(dir.id, DirRecord { path: absolute(&dir.path), mount_checksum });
+            table.dirs.insert(dir.id, DirRecord::at(&*disk, &dir.path));
         }
         // `reconcile` writes the first table. One without replicas would tell the next start that there are none.
         if stored.as_ref().is_some_and(|stored| *stored != table) {
@@ -92,7 +95,22 @@ impl DirSet {
         }
         // The file may have been renamed into place by a process that was killed before it flushed the directory.
         disk.sync_dir(config.metadata_dir).map_err(StorageError::io("flush", config.metadata_dir))?;
-        Ok(DirSet::with_table(dirs, disk, config.metadata_dir, table, stored.is_some()))
+        Ok(DirSet::with_table(dirs, disk, config.metadata_dir, labels, table, stored.is_some()))
+    }
+}
+
+/// Returns the stored table, and what is known of it: if the file is lost, the label still has its directories.
+fn read_table(disk: &dyn Disk, dir: &Path) -> Result<(Option<ReplicaTable>, Option<ReplicaTable>), StorageError> {
+    match (ReplicaTable::read(disk, dir), DirLabel::read(disk, dir)?) {
+        // A directory that was not the metadata directory before has no directories in its label.
+        (Ok(None) | Err(StorageError::Corrupt { .. }), Some(DirLabel { dirs, .. })) if !dirs.is_empty() => {
+            warn!(
+                dir = %dir.display(),
+                "ottla-replica-dirs is missing or damaged; rebuilding it from the log directories; check the disk"
+            );
+            Ok((None, Some(ReplicaTable { dirs, ..ReplicaTable::default() })))
+        }
+        (stored, _) => stored.map(|stored| (stored.clone(), stored)),
     }
 }
 
@@ -129,60 +147,30 @@ fn check_first_use(disk: &dyn Disk, config: &DirSetConfig<'_>) -> Result<(), Sto
     Err(unusable(metadata_dir, reason))
 }
 
-/// Returns the log directories that the stopped node with this metadata directory last used, for offline tools.
-///
-/// # Errors
-/// Fails if one of them does not exist.
-pub fn recorded_dirs(disk: &dyn Disk, metadata_dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
-    let Some(table) = ReplicaTable::read(disk, metadata_dir)? else { return Ok(vec![metadata_dir.to_owned()]) };
-    let paths: BTreeSet<PathBuf> = table.dirs.into_values().map(|record| record.path).collect();
-    match paths.iter().find(|path| disk.list(path).is_err()) {
-        Some(path) => {
-            let reason = "it cannot be read; mount its disk at this path, or create an empty directory if it is lost";
-            Err(unusable(path, reason.to_owned()))
-        }
-        None => Ok(paths.into_iter().collect()),
-    }
-}
-
 /// A directory's ID, or `None` if it is not formatted.
 type Identity = Result<Option<Uuid>, StorageError>;
 
 struct Opener<'a> {
     disk: &'a Arc<dyn Disk>,
     config: &'a DirSetConfig<'a>,
+    labels: &'a NodeLabels,
     table: Option<&'a ReplicaTable>,
 }
 
 impl Opener<'_> {
     fn read_identity(&self, dir: &Path) -> Identity {
-        let path = dir.join(IDENTITY_FILE);
-        let Some(content) = read_file(&**self.disk, &path).map_err(StorageError::io("read", &path))? else {
-            return Ok(None);
-        };
-        let text = String::from_utf8_lossy(&content);
-        let value = |key: &str| {
-            let mut entries = text.lines().filter_map(|line| line.split_once('='));
-            entries.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
-        };
-        let id = value("directory.id").and_then(|id| id.parse().ok());
-        let (Some(cluster_id), Some(node_id), Some(id)) = (value("cluster.id"), value("node.id"), id) else {
-            let reason = "an ID is missing; restore the file from a backup".to_owned();
-            return Err(StorageError::Corrupt { path, position: 0, reason });
-        };
-        let DirSetConfig { metadata_dir, cluster_id: own_cluster_id, node_id: own_node_id, .. } = *self.config;
+        let disk = &**self.disk;
         // The metadata quorum has already checked its own directory.
-        if dir != metadata_dir && (cluster_id != own_cluster_id || node_id.parse() != Ok(own_node_id)) {
-            let reason = format!(
-                "it belongs to node {node_id} of cluster {cluster_id}, but this is node {own_node_id} of cluster \
-                 {own_cluster_id}; check the mounts and log.dirs"
-            );
-            return Err(unusable(dir, reason));
+        if dir == self.config.metadata_dir {
+            return Ok(DirIdentity::read(disk, dir)?.map(|identity| identity.id));
         }
-        Ok(Some(id))
+        check_format(disk, dir)?;
+        let Some(identity) = DirIdentity::find(disk, dir)? else { return Ok(None) };
+        identity.check_owner(dir, self.config.cluster_id, self.config.node_id)?;
+        Ok(Some(identity.id))
     }
 
-    /// Fails if a directory belongs to another node, or has the ID of another directory.
+    /// Fails if a directory belongs to another node or a newer release, or has the ID of another directory.
     fn reject_foreign(&self, identities: Vec<Identity>) -> Result<Vec<Identity>, StorageError> {
         let mut checked: Vec<Identity> = Vec::new();
         for (path, identity) in self.config.paths.iter().zip(identities) {
@@ -225,7 +213,11 @@ impl Opener<'_> {
         raise_format(&**self.disk, path)?;
         // Fail now if the partitions cannot be listed, while that affects only this directory.
         log_dir.partitions()?;
-        Ok((id.map_or_else(|| self.format(path), Ok)?, log_dir))
+        let id = id.map_or_else(|| self.format(path), Ok)?;
+        if path != self.config.metadata_dir {
+            self.labels.write_to_log_dir(&**self.disk, path, id)?;
+        }
+        Ok((id, log_dir))
     }
 
     /// Checks that a directory without an identity is a new or replaced disk, and not the mount point of an absent one.
@@ -238,7 +230,7 @@ impl Opener<'_> {
         let Some(recorded) = recorded else { return Ok(()) };
         let reason = if disk.list(path).is_err_and(|error| error.kind() == ErrorKind::NotFound) {
             "it does not exist; mount its disk, or create the directory if the disk was replaced"
-        } else if recorded.mount_checksum != mount_checksum(disk, path) {
+        } else if *recorded != DirRecord::at(disk, path) {
             "it is empty and its disk is not mounted; mount the disk, or run `kafka-storage format --ignore-formatted` \
              to use the directory without it"
         } else {
@@ -250,11 +242,8 @@ impl Opener<'_> {
 
     /// Writes a new identity. The caller must hold the directory's lock.
     fn format(&self, dir: &Path) -> Result<Uuid, StorageError> {
-        let path = dir.join(IDENTITY_FILE);
-        let DirSetConfig { cluster_id, node_id, new_id, .. } = self.config;
-        let id = new_id().map_err(StorageError::io("format", dir))?;
-        let text = format!("cluster.id={cluster_id}\ndirectory.id={id}\nnode.id={node_id}\nversion=1\n");
-        write_file(&**self.disk, &path, text.as_bytes()).map_err(StorageError::io("write", &path))?;
+        let id = (self.config.new_id)().map_err(StorageError::io("format", dir))?;
+        self.labels.identity(id).write(&**self.disk, dir)?;
         info!(dir = %dir.display(), directory_id = %id, "log directory formatted");
         Ok(id)
     }
@@ -263,12 +252,4 @@ impl Opener<'_> {
 fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     file_io::create_dir(disk, dir).map_err(StorageError::io("create", dir))?;
     format_version::raise(disk, dir, format_version::V4).map_err(StorageError::io("write to", dir))
-}
-
-fn mount_checksum(disk: &dyn Disk, path: &Path) -> u32 {
-    crc32c::crc32c(disk.mount_point(path).unwrap_or_default().as_os_str().as_encoded_bytes())
-}
-
-fn unusable(path: &Path, reason: String) -> StorageError {
-    StorageError::UnusableDir { path: path.to_owned(), reason }
 }

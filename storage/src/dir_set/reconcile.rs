@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use tracing::{info, warn};
 
@@ -62,9 +63,7 @@ impl DirSet {
     /// An I/O error in a directory that the node cannot start without, or a partition that is in two directories of
     /// which the table names neither.
     pub fn reconcile(&self, replicas: &[Replica], is_cordoned: &dyn Fn(&Path) -> bool) -> Result<(), StorageError> {
-        if !self.tracks_replicas() {
-            return Ok(());
-        }
+        let Some(stored) = &self.table else { return Ok(()) };
         let (mut table, mut changes) = ((*self.snapshot()).clone(), Changes::default());
         let mut homeless = Vec::new();
         for replica in replicas {
@@ -73,12 +72,15 @@ impl DirSet {
                 None => homeless.push(replica),
             }
         }
+        // If the table was lost, any replica may have been in a directory that is gone too.
+        let may_have_lost_any =
+            !stored.exists.load(Ordering::Acquire) && table.dirs.keys().any(|id| self.position_of(*id).is_none());
         let mut placer = Placer::new(self, &table, is_cordoned);
         for replica in homeless {
             let old = self.entry(replica.key());
             let old_path = old.and_then(|old| table.dirs.get(&old.dir)).map(|record| &record.path);
             let chosen = placer.choose(self.dirs.iter().position(|dir| Some(&absolute(&dir.path)) == old_path));
-            if old.is_some() {
+            if old.is_some() || may_have_lost_any {
                 changes.lost.entry(chosen).or_default().push(replica);
             }
             let outdated = old.and_then(|old| old.target.or(old.outdated));
@@ -92,7 +94,8 @@ impl DirSet {
             return self.reconcile(replicas, is_cordoned);
         }
         self.remove_stale_references(&mut table);
-        Ok(self.update(|stored| *stored = table)?)
+        self.update(|stored| *stored = table)?;
+        stored.labels.write_to_metadata_dir(&stored.fail_stop_disk(), &stored.metadata_dir, &self.snapshot())
     }
 
     /// Whether [`DirSet::reconcile`] may take the replica from one of the directories at `positions`, or cannot tell

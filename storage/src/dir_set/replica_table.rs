@@ -32,6 +32,24 @@ pub(super) struct DirRecord {
     pub(super) mount_checksum: u32,
 }
 
+impl DirRecord {
+    /// The record of the directory that is at `path` now.
+    pub(super) fn at(disk: &dyn Disk, path: &Path) -> DirRecord {
+        let mount_point = disk.mount_point(path).unwrap_or_default();
+        DirRecord { path: absolute(path), mount_checksum: crc32c::crc32c(mount_point.as_os_str().as_encoded_bytes()) }
+    }
+
+    pub(super) fn render(&self, id: Uuid) -> String {
+        format!("{id} {} {}", self.mount_checksum, self.path.display())
+    }
+
+    pub(super) fn parse(fields: &str) -> Option<(Uuid, DirRecord)> {
+        let mut fields = fields.splitn(3, ' ');
+        let (id, mount_checksum) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+        Some((id, DirRecord { path: fields.next()?.into(), mount_checksum }))
+    }
+}
+
 /// Returns the form in which a directory's path is recorded, which does not depend on the working directory.
 pub(super) fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
@@ -84,6 +102,13 @@ impl ReplicaTable {
         table.map(Some).ok_or(StorageError::Corrupt { path, position: 0, reason: reason.to_owned() })
     }
 
+    /// Whether the file exists and its checksum matches.
+    pub(super) fn is_intact(disk: &dyn Disk, metadata_dir: &Path) -> Result<bool, StorageError> {
+        let path = metadata_dir.join(FILE_NAME);
+        let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?;
+        Ok(content.is_some_and(|content| checked_rows(&String::from_utf8_lossy(&content)).is_some()))
+    }
+
     /// Replaces the file durably.
     pub(super) fn write(&self, disk: &dyn Disk, metadata_dir: &Path) -> Result<(), WriteFailure> {
         let path = metadata_dir.join(FILE_NAME);
@@ -100,30 +125,35 @@ impl ReplicaTable {
         let optional = |id: Option<Uuid>| id.map_or_else(|| NONE.to_owned(), |id| id.to_string());
         let mut text = String::new();
         // Writing to a `String` cannot fail.
-        for (id, DirRecord { path, mount_checksum }) in &self.dirs {
-            let _ = writeln!(text, "dir {id} {mount_checksum} {}", path.display());
+        for (id, record) in &self.dirs {
+            let _ = writeln!(text, "dir {}", record.render(*id));
         }
         for ((topic_id, index), entry) in &self.replicas {
             let (target, outdated) = (optional(entry.target), optional(entry.outdated));
             let _ = writeln!(text, "replica {topic_id} {index} {} {target} {outdated}", entry.dir);
         }
-        let checksum = crc32c::crc32c(text.as_bytes());
-        format!("{text}{CHECKSUM_PREFIX}{checksum}\n")
+        with_checksum(&text)
     }
 }
 
-fn parse(text: &str) -> Option<ReplicaTable> {
+/// Appends a line with the checksum of `rows`.
+pub(super) fn with_checksum(rows: &str) -> String {
+    format!("{rows}{CHECKSUM_PREFIX}{}\n", crc32c::crc32c(rows.as_bytes()))
+}
+
+/// Returns the rows that [`with_checksum`] was given, unless `text` is damaged.
+pub(super) fn checked_rows(text: &str) -> Option<&str> {
     let (rows, checksum) = text.rsplit_once(CHECKSUM_PREFIX)?;
-    if checksum.trim_end().parse() != Ok(crc32c::crc32c(rows.as_bytes())) {
-        return None;
-    }
+    (checksum.trim_end().parse() == Ok(crc32c::crc32c(rows.as_bytes()))).then_some(rows)
+}
+
+fn parse(text: &str) -> Option<ReplicaTable> {
+    let rows = checked_rows(text)?;
     let optional = |field: &str| if field == NONE { Some(None) } else { field.parse().ok().map(Some) };
     let mut table = ReplicaTable::default();
     for row in rows.lines() {
         if let Some(fields) = row.strip_prefix("dir ") {
-            let mut fields = fields.splitn(3, ' ');
-            let (id, mount_checksum) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-            table.dirs.insert(id, DirRecord { path: fields.next()?.into(), mount_checksum });
+            table.dirs.extend([DirRecord::parse(fields)?]);
         } else {
             let mut fields = row.strip_prefix("replica ")?.split(' ');
             let key = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);

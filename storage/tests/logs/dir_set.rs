@@ -201,3 +201,62 @@ fn copy_that_compaction_has_outdated_catches_up_before_the_switch() {
     assert!(set.finish_move(&log, future, 500, |new| moved = Some(new)).unwrap().is_none());
     assert_eq!(read_all(&moved.unwrap(), 0), records);
 }
+
+#[test]
+fn every_flipped_bit_in_the_files_that_describe_the_directories_is_repaired() {
+    let node = Node::new();
+    let set = node.start(&["a", "b"]).unwrap();
+    (0..2).for_each(|index| write(&open_log(&set, index), 1));
+    drop(set);
+    for (name, step) in
+        [("b/meta.properties", 1), ("b/ottla-format", 1), ("b/ottla-dir-label", 13), ("a/ottla-replica-dirs", 13)]
+    {
+        let (path, intact) = (node.path(name), fs::read(node.path(name)).unwrap());
+        for bit in (0..intact.len() * 8).step_by(step) {
+            let mut damaged = intact.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&path, damaged).unwrap();
+            let set = node.start(&["a", "b"]).unwrap_or_else(|error| panic!("{name}, bit {bit}: {error}"));
+            assert_eq!([0, 1].map(|index| open_log(&set, index).log_end_offset()), [1, 1], "{name}, bit {bit}");
+        }
+        fs::write(&path, intact).unwrap();
+    }
+}
+
+#[test]
+fn lost_table_never_makes_the_replicas_of_an_absent_directory_new() {
+    let node = Node::new();
+    let set = node.start(&["a", "b"]).unwrap();
+    (0..2).for_each(|index| write(&open_log(&set, index), 1));
+    drop(set);
+    fs::remove_file(node.path("a/ottla-replica-dirs")).unwrap();
+    fs::rename(node.path("b"), node.path("away")).unwrap();
+    assert!(node.start(&["a", "b"]).unwrap_err().to_string().contains("mount its disk"));
+    let set = node.start(&["a"]).unwrap();
+    assert!(set.dirs()[0].log_dir().unwrap().is_missing(&partition(1), topic_id(1)));
+}
+
+#[test]
+fn foreign_or_newer_directory_is_refused_and_unchanged() {
+    let node = Node::new();
+    drop(node.start(&["a", "b"]).unwrap());
+    fs::write(node.path("b/ottla-format"), "version=7\n").unwrap();
+    assert!(node.start(&["a", "b"]).unwrap_err().to_string().contains("it is in format 7"));
+    assert_eq!(fs::read_to_string(node.path("b/ottla-format")).unwrap(), "version=7\n");
+    fs::write(node.path("b/ottla-format"), "version=4\n").unwrap();
+
+    // Only the label shows whose directory this is.
+    fs::write(node.path("b/meta.properties"), "").unwrap();
+    let other = DirSetConfig {
+        paths: &[node.path("c"), node.path("b")],
+        metadata_dir: &node.path("c"),
+        cluster_id: "cluster",
+        node_id: 2,
+        limits: SharedLimits::default(),
+        may_roll_back: false,
+        new_id: &|| Ok(topic_id(8)),
+    };
+    let error = DirSet::open(Arc::new(node.disk.clone()), &other).unwrap_err();
+    assert!(error.to_string().contains("belongs to node 1"), "{error}");
+    assert_eq!(fs::read(node.path("b/meta.properties")).unwrap(), b"");
+}

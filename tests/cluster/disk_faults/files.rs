@@ -13,7 +13,6 @@ use super::plan::{Damage, DataDirPart, FileGroup, RestoreMode};
 use crate::workload::segments::segment_paths;
 
 const METADATA_LOG: &str = "ottla-metadata";
-const FORMAT_FILE: &str = "ottla-format";
 /// Holds the id of the boot in which the directory was last used.
 const BOOT_ID_FILE: &str = ".machine-start";
 
@@ -96,15 +95,6 @@ pub(super) fn damage(data_dir: &Path, file: &FileGroup, damage: Damage, rng: &mu
         }
     }
     format!("{damage:?} {name} at byte {position} of {}, bit {bit}", content.len())
-}
-
-/// The version that the directory's format file names.
-pub(super) fn format_version(data_dir: &Path) -> Option<u32> {
-    storage::format_version::parse(&fs::read(data_dir.join(FORMAT_FILE)).ok()?)
-}
-
-pub(super) fn set_format_version(data_dir: &Path, version: u32) {
-    fs::write(data_dir.join(FORMAT_FILE), format!("version={version}\n")).unwrap();
 }
 
 /// Returns the sizes of all segments. If called while fsync is blocked, nothing appended beyond these sizes is durable.

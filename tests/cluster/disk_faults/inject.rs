@@ -45,16 +45,12 @@ impl FaultInjector<'_> {
                 self.with_outage(*outage, id, roll_back).await;
             }
             Fault::Damage { file, damage, outage } => {
-                let version = files::format_version(&data_dir);
                 self.with_outage(*outage, id, |injector| injector.damage(id, file, *damage)).await;
-                self.undo_newer_format(id, version).await;
             }
             Fault::DamageLive { file, damage, shutdown } => {
-                let version = files::format_version(&data_dir);
                 self.damage(id, file, *damage);
                 self.run_for_random_time(2000).await;
                 self.with_outage(Outage::Victim(*shutdown), id, |_| {}).await;
-                self.undo_newer_format(id, version).await;
             }
             Fault::BitRot { partition } => self.damage(id, &FileGroup::Segment(partition.clone()), Damage::FlipBit),
             Fault::Wipe { part, outage } => {
@@ -141,23 +137,6 @@ impl FaultInjector<'_> {
         let description = files::damage(&node.data_dir, file, damage, &mut self.rng);
         eprintln!("    node {id}: {description}");
         node.annotate_log(&description);
-    }
-
-    /// Restores the directory's format version if the damage raised it beyond the newest known version. The node takes
-    /// such a version for a downgrade and refuses to start. This is the only startup failure that needs an operator, so
-    /// the test acts as one.
-    async fn undo_newer_format(&mut self, id: i32, original: Option<u32>) {
-        let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
-            return;
-        };
-        if found > storage::format_version::NEWEST {
-            let rejection = format!("is in format {found}");
-            let has_rejected = async |nodes: &Supervisor| {
-                nodes.nodes[&id].log().contains(&rejection).then_some(()).ok_or("its log has no refusal".to_owned())
-            };
-            self.nodes.wait_until("the node refuses a newer format", has_rejected).await;
-            files::set_format_version(&self.nodes.node(id).data_dir, original);
-        }
     }
 
     /// Delays every fsync of a node until the returned value is dropped.
