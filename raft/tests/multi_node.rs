@@ -318,15 +318,13 @@ async fn node_that_lost_its_disk_replaces_its_old_voter() {
     propose(&cluster.nodes[&lost], "by-two").await;
     cluster.start([2]).await;
 
-    // Put the lost disk back. The node has since joined under a new identity, so the cluster rejects the old one.
+    // Put the lost disk back. The node has since joined under a new identity, so the old log is outdated.
     cluster.stop(lost).await;
     std::fs::rename(cluster.path(lost), cluster.dir.path().join("new")).unwrap();
     std::fs::rename(&old, cluster.path(lost)).unwrap();
-    let error = with_timeout(Quorum::start(cluster.config(lost)), "a start").await.err().unwrap();
-    assert!(error.to_string().contains("which replaced this one"), "{error}");
-    std::fs::rename(cluster.path(lost), &old).unwrap();
-    std::fs::rename(cluster.dir.path().join("new"), cluster.path(lost)).unwrap();
     cluster.start([lost]).await;
+    assert!(cluster.nodes[&lost].was_restored() && cluster.nodes[&lost].directory_id() == directory_id);
+    cluster.await_voters(&[1, 2, 3]).await;
     assert!(has_config(&cluster.await_same_image().await, "by-two"));
     cluster.stop_all().await;
 }

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use state::cluster::Removal;
 
 use crate::consensus::request_validation::lost_entries_message;
-use crate::meta_properties::is_same_directory;
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
 use crate::types::{LogId, Member, RaftId, generation, is_quorum, log_ids_conflict, node_id};
 use crate::wal::WalPosition;
@@ -205,13 +204,8 @@ fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Admissio
         ));
     }
     let is_member = generations().any(|id| id == own_directory_id);
-    if !is_member && generations().next().is_some() && !generations().any(|id| is_same_directory(id, own_directory_id))
-    {
-        return AdmissionDecision::Stop(format!(
-            "node {controller_id} has registered another data directory for node.id={node_id}, which replaced this \
-             one: use that directory, or an empty one"
-        ));
-    }
+    // A directory that another one has replaced rejoins too: the other may have been its empty mount point. The
+    // controller refuses that while the replacement is running.
     match is_member && own.health() == LogHealth::Intact {
         true => AdmissionDecision::Resume { has_controller: true },
         false => AdmissionDecision::Rejoin(controller.member.clone()),
