@@ -7,9 +7,13 @@
 //! records left on the disk by an older file then fail validation.
 
 use std::io::{self, BufRead, BufReader, Read};
+use std::path::Path;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use storage::Disk;
+
+use crate::error::RaftError;
 
 /// The size of the length and checksum fields.
 pub(crate) const HEADER_BYTES: usize = 8;
@@ -76,6 +80,39 @@ pub(crate) enum ReadError {
     Io(io::Error),
     /// The bytes are not a valid record.
     Invalid(&'static str),
+}
+
+impl ReadError {
+    /// Adds the file and the position at which reading stopped.
+    pub(crate) fn at(self, path: &Path, position: u64) -> RaftError {
+        match self {
+            ReadError::Io(source) => RaftError::io("read", path)(source),
+            ReadError::Invalid(reason) => {
+                RaftError::Corrupt { path: path.to_owned(), position, reason: reason.to_owned() }
+            }
+        }
+    }
+}
+
+/// Reads a file from the device, because the page cache would hide damage.
+pub(crate) struct UncachedReader<'a> {
+    disk: &'a dyn Disk,
+    path: &'a Path,
+    position: u64,
+}
+
+impl<'a> UncachedReader<'a> {
+    pub(crate) fn new(disk: &'a dyn Disk, path: &'a Path) -> Self {
+        UncachedReader { disk, path, position: 0 }
+    }
+}
+
+impl Read for UncachedReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.disk.read_uncached(self.path, buffer, self.position)?;
+        self.position += count as u64;
+        Ok(count)
+    }
 }
 
 /// Reads records sequentially. Memory use is bounded by the largest record.

@@ -43,6 +43,7 @@ mod recover;
 mod release_marker;
 mod replayed_metadata;
 mod runtime;
+mod scrubber;
 mod server;
 mod snapshot;
 mod state_machine;

@@ -26,6 +26,7 @@ use openraft::{OptionalSend, RPCTypes, RaftNetwork, RaftNetworkFactory, Snapshot
 use self::replicator::Replicator;
 use crate::leader_lease::LeaderLease;
 use crate::types::{Entry, LogId, Member, Raft, RaftId, SnapshotFile, SnapshotMeta, TypeConfig, Vote};
+use crate::wal::UnreadableEntries;
 
 /// The backoff between attempts to reach a member.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(100);
@@ -92,12 +93,18 @@ pub(crate) async fn serve(raft: &Raft, request: PeerRequest) -> PeerReply {
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
     leader_lease: Arc<LeaderLease>,
+    unreadable: Arc<UnreadableEntries>,
 }
 
 impl Network {
     /// Creates the network layer. It records in `leader_lease` which members accept this node as the leader.
     pub(crate) fn new(transport: Arc<dyn Transport>, leader_lease: Arc<LeaderLease>) -> Network {
-        Network { transport, leader_lease }
+        Network { transport, leader_lease, unreadable: Arc::default() }
+    }
+
+    /// Fails the requests whose entries the log could not read.
+    pub(crate) fn with_unreadable(self, unreadable: Arc<UnreadableEntries>) -> Network {
+        Network { unreadable, ..self }
     }
 }
 
@@ -106,7 +113,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     async fn new_client(&mut self, target: RaftId, member: &Member) -> Peer {
         let link = PeerLink { transport: Arc::clone(&self.transport), target, member: member.clone() };
-        Peer { replicator: Replicator::new(link.clone(), Arc::clone(&self.leader_lease)), link }
+        let replicator = Replicator::new(link.clone(), Arc::clone(&self.leader_lease));
+        Peer { replicator, link, unreadable: Arc::clone(&self.unreadable) }
     }
 }
 
@@ -122,6 +130,7 @@ struct PeerLink {
 pub(crate) struct Peer {
     link: PeerLink,
     replicator: Replicator,
+    unreadable: Arc<UnreadableEntries>,
 }
 
 type PeerError<E> = RPCError<RaftId, Member, E>;
@@ -189,6 +198,9 @@ impl RaftNetwork<TypeConfig> for Peer {
                 "skipped sending a non-contiguous batch of metadata entries"
             );
             return Err(unreachable(io::Error::other(reason)));
+        }
+        if rpc.entries.is_empty() && self.unreadable.take(rpc.prev_log_id.map_or(0, |previous| previous.index + 1)) {
+            return Err(unreachable(io::Error::other("this node cannot read the entries from its metadata log")));
         }
         self.replicator.append(rpc, option.hard_ttl()).await
     }

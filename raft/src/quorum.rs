@@ -30,6 +30,7 @@ use crate::node::Node;
 use crate::proposals::ProposalQueue;
 use crate::quorum_change::QuorumChange;
 use crate::quorum_description::QuorumDescription;
+use crate::scrubber::Scrubber;
 use crate::server;
 use crate::status::QuorumStatus;
 use crate::types::{Member, Raft, RaftId, is_dynamic, node_id};
@@ -58,7 +59,8 @@ struct Inner {
     was_restored: bool,
     stopping: AtomicBool,
     /// The directory lock, held until everything is flushed.
-    lock: Mutex<Option<DirectoryLock>>,
+    lock: Arc<Mutex<Option<DirectoryLock>>>,
+    scrubber: Arc<Scrubber>,
 }
 
 impl Quorum {
@@ -68,10 +70,12 @@ impl Quorum {
     /// node elects itself immediately; a node of a cluster waits indefinitely for a majority.
     pub async fn start(mut config: QuorumConfig) -> Result<Quorum, RaftError> {
         config.check_node_id()?;
-        match config.multi_node.take() {
-            None => Quorum::start_single_node(config).await,
-            Some(multi_node) => Quorum::start_multi_node(config, multi_node).await,
-        }
+        let quorum = match config.multi_node.take() {
+            None => Quorum::start_single_node(config).await?,
+            Some(multi_node) => Quorum::start_multi_node(config, multi_node).await?,
+        };
+        quorum.0.scrubber.start(quorum.0.stop.subscribe()).await;
+        Ok(quorum)
     }
 
     async fn start_single_node(config: QuorumConfig) -> Result<Quorum, RaftError> {
@@ -320,6 +324,7 @@ impl Quorum {
     /// Stops the quorum and flushes everything to disk. Pending proposals fail with [`ProposeError::Stopped`].
     /// Idempotent.
     pub async fn shutdown(&self) {
+        self.0.scrubber.finish().await;
         self.await_voter_change().await;
         self.0.stopping.store(true, Ordering::Release);
         // Closing the listener lets the peers detect the shutdown and elect a new leader if necessary.
@@ -390,16 +395,33 @@ impl Quorum {
         let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.to_openraft_config()? };
         let (published, end_index_at_start, metrics) =
             (state_machine.published(), wal.next_index(), Arc::new(LatencyMetrics::default()));
+        let (newest_snapshot, network) =
+            (state_machine.newest_snapshot(), network.with_unreadable(Arc::clone(wal.unreadable())));
         let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), state_machine)
             .await
             .map_err(|error| RaftError::NotStarted(error.to_string()))?;
         // `ottla-format` may have been lost or repaired.
         let format = format_version::required_for(published.image().metadata_version());
-        run_blocking(config, move |config| format_version::raise(&*config.disk, &config.dir, format)).await?;
+        let format = run_blocking(config, move |config| {
+            format_version::raise(&*config.disk, &config.dir, format)?;
+            Ok(format_version::check(&*config.disk, &config.dir)?.unwrap_or(format))
+        })
+        .await?;
         let propose_timeout = Duration::from_millis(config.propose_timeout_ms);
         let proposals = ProposalQueue::spawn(raft.clone(), propose_timeout, Arc::clone(&metrics));
+        let (handles, lock) = (RaftHandles { id, raft, wal, proposals, published }, Arc::new(Mutex::new(Some(lock))));
+        let scrubber = Scrubber {
+            config: Arc::clone(config),
+            handles: handles.clone(),
+            newest_snapshot,
+            state: NodeState { meta: meta.clone(), is_stale: false, is_restored },
+            format,
+            lock: Arc::downgrade(&lock),
+            is_dir_gone: AtomicBool::new(false),
+            is_active: tokio::sync::Mutex::new(false),
+        };
         Ok(Quorum(Arc::new(Inner {
-            handles: RaftHandles { id, raft, wal, proposals, published },
+            handles,
             node,
             stop,
             config: Arc::clone(config),
@@ -409,7 +431,8 @@ impl Quorum {
             was_stale: is_stale,
             was_restored: is_restored,
             stopping: AtomicBool::new(false),
-            lock: Mutex::new(Some(lock)),
+            lock,
+            scrubber: Arc::new(scrubber),
         })))
     }
 

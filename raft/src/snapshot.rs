@@ -15,7 +15,7 @@ use storage::Disk;
 use storage::file_io::{self, FileReader};
 
 use crate::dir_listing::list;
-use crate::disk_frame::{self, FrameReader, ReadError};
+use crate::disk_frame::{self, FrameReader, ReadError, UncachedReader};
 use crate::error::RaftError;
 use crate::format_version;
 use crate::types::{SnapshotFile, SnapshotMeta};
@@ -189,6 +189,21 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<LoadedSnapshot, RaftE
             _ => return Err(corrupt("unexpected record type".to_owned())),
         }
         crc = crc32c::crc32c_append(crc, frame.payload);
+    }
+}
+
+/// Checks a snapshot's checksums on the device, without building its image. Blocks on disk I/O.
+pub(crate) fn verify(disk: &dyn Disk, path: &Path) -> Result<(), RaftError> {
+    let (mut frames, mut crc) = (FrameReader::new(UncachedReader::new(disk, path)), 0);
+    loop {
+        let position = frames.position();
+        match frames.next().map_err(|error| error.at(path, position))? {
+            Some(frame) if frame.kind != FOOTER => crc = crc32c::crc32c_append(crc, frame.payload),
+            Some(frame) if serde_json::from_slice(frame.payload).is_ok_and(|footer: Footer| footer.crc32c == crc) => {
+                return Ok(());
+            }
+            _ => return Err(ReadError::Invalid("the snapshot footer is missing or wrong").at(path, position)),
+        }
     }
 }
 

@@ -13,7 +13,6 @@ use tokio::sync::watch;
 
 use crate::clock::wall_ms;
 use crate::error::RaftError;
-use crate::mutex::lock;
 use crate::runtime;
 use crate::snapshot;
 use crate::types::{
@@ -71,7 +70,8 @@ pub(crate) struct StateMachine {
     published: Arc<PublishedImage>,
 }
 
-type NewestSnapshot = Arc<std::sync::Mutex<Option<(SnapshotMeta, PathBuf)>>>;
+/// The newest snapshot and its file. Subscribers are notified whenever one is written.
+pub(crate) type NewestSnapshot = watch::Sender<Option<(SnapshotMeta, PathBuf)>>;
 
 impl StateMachine {
     /// Loads the newest snapshot of `dir`, if there is one. Blocks while it reads.
@@ -82,7 +82,7 @@ impl StateMachine {
             image: Image::default(),
             last_applied: None,
             membership: Membership::default(),
-            newest_snapshot: NewestSnapshot::default(),
+            newest_snapshot: NewestSnapshot::new(None),
             is_snapshot_verified: false,
             published: Arc::new(PublishedImage::new(Image::default())),
         };
@@ -101,6 +101,10 @@ impl StateMachine {
     /// Returns the handle through which readers access the image.
     pub(crate) fn published(&self) -> Arc<PublishedImage> {
         Arc::clone(&self.published)
+    }
+
+    pub(crate) fn newest_snapshot(&self) -> NewestSnapshot {
+        self.newest_snapshot.clone()
     }
 
     /// The last entry applied to the image.
@@ -128,7 +132,7 @@ fn index_or_zero(last: Option<LogId>) -> u64 {
 }
 
 fn set_newest(newest_snapshot: &NewestSnapshot, meta: SnapshotMeta, path: PathBuf) {
-    *lock(newest_snapshot) = Some((meta, path));
+    newest_snapshot.send_replace(Some((meta, path)));
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -162,7 +166,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             dir: Arc::clone(&self.dir),
             image: self.image.clone(),
             meta,
-            newest_snapshot: Arc::clone(&self.newest_snapshot),
+            newest_snapshot: self.newest_snapshot(),
         }
     }
 
@@ -193,7 +197,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, RaftStorageError> {
-        let newest_snapshot = lock(&self.newest_snapshot).clone();
+        let newest_snapshot = self.newest_snapshot.borrow().clone();
         let Some((meta, path)) = newest_snapshot else { return Ok(None) };
         // Verify the snapshot file, unless this is openraft's first call, which comes at startup just after the file
         // was verified. Later calls are for sending the snapshot to a follower.

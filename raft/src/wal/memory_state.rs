@@ -62,6 +62,8 @@ pub(super) struct WalState {
     checksum: u32,
     /// Whether `committed` has yet to be written to a file.
     committed_is_dirty: bool,
+    /// The file of the last rewrite of the log.
+    rewritten_file: Option<u64>,
 }
 
 /// A write for the writer thread to perform.
@@ -69,6 +71,8 @@ pub(super) struct WalState {
 pub(super) struct WritePlan {
     /// The sequence number and the first records (the prologue) of a new file to roll to before writing.
     pub(super) roll: Option<(u64, Vec<u8>)>,
+    /// Whether the new file holds the whole log, and replaces all other files.
+    pub(super) is_rewrite: bool,
     /// The records to append.
     pub(super) bytes: Vec<u8>,
     /// The files to delete once the write is durable.
@@ -114,6 +118,31 @@ impl WalState {
         }
         self.shrink_cache(written_end);
         plan
+    }
+
+    /// Plans to replace all files by a new one. `entries` must be the whole log; see [`WalState::append`].
+    pub(super) fn rewrite(&mut self, entries: Vec<Entry>, bytes: Vec<u8>, sizes: &[u32]) -> WritePlan {
+        // Skip a number, so that recovery does not expect the file to continue a damaged one that a crash has left.
+        let number = self.active_number() + 2;
+        let mut content = self.file_prologue(number);
+        self.files.clear();
+        self.add_file(number, content.len() as u64);
+        (self.committed_is_dirty, self.rewritten_file) = (true, Some(number));
+        let file_bytes_max = std::mem::replace(&mut self.file_bytes_max, u64::MAX);
+        let first = self.first_index().or(self.next_index()).unwrap_or(0);
+        content.extend(self.truncate(first, self.last).bytes);
+        content.extend(self.append(entries, bytes, sizes, 0).bytes);
+        self.file_bytes_max = file_bytes_max;
+        WritePlan { roll: Some((number, content)), is_rewrite: true, ..WritePlan::default() }
+    }
+
+    /// Whether a rewrite is planned that the writer, which has reached `durable_file`, has not completed.
+    pub(super) fn is_rewriting(&self, durable_file: u64) -> bool {
+        self.rewritten_file > Some(durable_file)
+    }
+
+    pub(super) fn file_numbers(&self) -> Vec<u64> {
+        self.files.iter().map(|file| file.number).collect()
     }
 
     pub(super) fn save_vote(&mut self, vote: Vote) -> WritePlan {

@@ -7,7 +7,7 @@
 //!
 //! `store.rs` implements openraft's storage traits, and `recovery.rs` replays the log at startup. `checkpoint.rs`
 //! records how much was flushed, so that corruption is never mistaken for a torn write. `salvage.rs` reads the intact
-//! parts of a damaged log.
+//! parts of a damaged log, and `verify.rs` checks the log while it is in use.
 
 mod checkpoint;
 mod memory_state;
@@ -15,6 +15,8 @@ mod record;
 mod recovery;
 mod salvage;
 mod store;
+mod unreadable;
+mod verify;
 mod writer;
 
 #[cfg(test)]
@@ -24,5 +26,6 @@ pub(crate) use checkpoint::{Checkpoint, WalPosition};
 pub(crate) use recovery::create_after;
 pub(crate) use salvage::SalvagedLog;
 pub(crate) use store::WalStore;
+pub(crate) use unreadable::UnreadableEntries;
 #[cfg(test)]
 pub(crate) use writer::WriterThread;

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use super::checkpoint::Checkpoint;
 use super::memory_state::{EntryPosition, EntrySource, FILE_BYTES_MAX, WalState, WritePlan};
 use super::writer::{self, Completion, FlushState, Job, WalFiles, Writer, WriterThread};
-use super::{record, recovery};
+use super::{UnreadableEntries, record, recovery, verify};
 use crate::error::RaftError;
 use crate::mutex::lock;
 use crate::types::{Entry, LogId, RaftStorageError, TypeConfig, Vote, read_failed, write_failed};
@@ -32,6 +32,7 @@ pub(crate) struct WalStore {
     dir: Arc<Path>,
     state: Arc<Mutex<WalState>>,
     writer: Writer,
+    unreadable: Arc<UnreadableEntries>,
 }
 
 impl WalStore {
@@ -61,7 +62,7 @@ impl WalStore {
         let files = WalFiles { active: recovered.active, checkpoint_file: recovered.checkpoint_file, checkpoint };
         let (writer, thread) = Writer::new(Arc::clone(&disk), dir.clone(), files, written_end);
         let state = Arc::new(Mutex::new(recovered.state));
-        Ok((WalStore { disk, dir: dir.into(), state, writer }, thread))
+        Ok((WalStore { disk, dir: dir.into(), state, writer, unreadable: Arc::default() }, thread))
     }
 
     /// The last purged entry. A snapshot must cover at least this entry.
@@ -101,23 +102,70 @@ impl WalStore {
 
     /// Writes the id of the last committed entry, if it is not on disk yet. Called at shutdown; no writes may follow.
     pub(crate) async fn flush(&self) -> io::Result<()> {
-        let plan = self.state().flush_committed();
-        self.write(plan).await
+        self.write(|state| Ok(state.flush_committed())).await
+    }
+
+    pub(crate) fn unreadable(&self) -> &Arc<UnreadableEntries> {
+        &self.unreadable
+    }
+
+    /// Checks that the flushed part of the log is intact on the device.
+    pub(crate) async fn verify(&self) -> Result<(), RaftError> {
+        let (durable, numbers) = (self.writer.state().durable, self.state().file_numbers());
+        let (disk, dir, first) = (Arc::clone(&self.disk), Arc::clone(&self.dir), numbers.first().copied());
+        let verified = runtime::blocking(move || verify::verify(&*disk, &dir, &numbers, durable)).await;
+        // A purge may have deleted files meanwhile.
+        if self.state().file_numbers().first().copied() != first {
+            return Ok(());
+        }
+        verified.map_err(RaftError::not_started)?
+    }
+
+    /// Replaces the log's files by a new one with the same vote and entries. Purge the damaged entries first.
+    ///
+    /// # Errors
+    /// If an entry is neither cached nor readable, or the write fails.
+    pub(crate) async fn rewrite(&self) -> io::Result<()> {
+        loop {
+            let bounds = |state: &WalState| (state.purged, state.last);
+            let before = bounds(&self.state());
+            let entries = self.read(0, u64::MAX, usize::MAX).await.map_err(io::Error::other)?;
+            let (bytes, sizes) = encode_entries(&entries)?;
+            let plan = |state: &mut WalState| match bounds(state) == before {
+                true => Ok(state.rewrite(entries, bytes, &sizes)),
+                false => Err(io::ErrorKind::Interrupted.into()),
+            };
+            match self.write(plan).await {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                written => return written,
+            }
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, WalState> {
         lock(&self.state)
     }
 
-    async fn write(&self, plan: WritePlan) -> io::Result<()> {
+    /// Plans a write and waits until it is durable.
+    async fn write(&self, plan: impl FnOnce(&mut WalState) -> io::Result<WritePlan>) -> io::Result<()> {
         let (reply, done) = oneshot::channel();
-        self.writer
-            .send(Job { plan, last_index: None, raised_version: None, completion: Completion::Reply(reply) })
-            .await?;
+        let send = self.writer.reserve().await?;
+        {
+            let (mut state, completion) = (self.state(), Completion::Reply(reply));
+            send(Job { plan: plan(&mut state)?, last_index: None, raised_version: None, completion });
+        }
         done.await.unwrap_or_else(|_| Err(io::Error::other("the metadata log is closed")))
     }
 
     async fn read(&self, start: u64, end: u64, bytes_max: usize) -> Result<Vec<Entry>, RaftStorageError> {
+        match self.read_once(start, end, bytes_max).await {
+            // A rewrite may have moved the entries during the read.
+            Err(_) => self.read_once(start, end, bytes_max).await,
+            entries => entries,
+        }
+    }
+
+    async fn read_once(&self, start: u64, end: u64, bytes_max: usize) -> Result<Vec<Entry>, RaftStorageError> {
         let found = self.state().find(start, end, bytes_max);
         if found.iter().all(|found| matches!(found, EntrySource::Cached(_))) {
             return load(&*self.disk, &self.dir, found).map_err(read_failed);
@@ -180,7 +228,14 @@ impl RaftLogReader<TypeConfig> for WalStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, RaftStorageError> {
-        self.read(start, end, READ_BYTES_MAX).await
+        match self.read(start, end, READ_BYTES_MAX).await {
+            // Only replication calls this, and a snapshot can take the place of committed entries.
+            Err(_) if self.committed().is_some_and(|committed| start <= committed.index) => {
+                self.unreadable.report(start);
+                Ok(Vec::new())
+            }
+            entries => entries,
+        }
     }
 }
 
@@ -197,8 +252,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), RaftStorageError> {
-        let plan = self.state().save_vote(*vote);
-        self.write(plan).await.map_err(write_failed)
+        self.write(|state| Ok(state.save_vote(*vote))).await.map_err(write_failed)
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
@@ -221,30 +275,18 @@ impl RaftLogStorage<TypeConfig> for WalStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let (mut bytes, mut sizes) = (Vec::new(), Vec::with_capacity(entries.len()));
-        for entry in &entries {
-            let start = bytes.len();
-            record::encode_entry(&mut bytes, entry).map_err(write_failed)?;
-            let size = bytes.len() - start;
-            if size > disk_frame::HEADER_BYTES + disk_frame::MAX_RECORD_BYTES {
-                // Refuse to write an oversized record, which recovery would treat as corrupt.
-                let message =
-                    format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);
-                return Err(write_failed(io::Error::new(io::ErrorKind::InvalidInput, message)));
-            }
-            sizes.push(u32::try_from(size).map_err(write_failed)?);
-        }
+        let (bytes, sizes) = encode_entries(&entries).map_err(write_failed)?;
         let last_index = entries.last().map(|entry| entry.log_id.index);
         let raised_version = entries.iter().filter_map(raised_version).max();
-        let plan = {
-            let mut state = self.state();
-            check_contiguous(state.next_index(), &entries).map_err(write_failed)?;
-            state.append(entries, bytes, &sizes, self.writer.written_end.load(Ordering::Acquire))
-        };
-        self.writer
-            .send(Job { plan, last_index, raised_version, completion: Completion::Flushed(callback) })
-            .await
-            .map_err(write_failed)
+        let send = self.writer.reserve().await.map_err(write_failed)?;
+        let mut state = self.state();
+        check_contiguous(state.next_index(), &entries).map_err(write_failed)?;
+        // Rewritten entries must stay cached until their new file exists.
+        let is_rewriting = state.is_rewriting(self.writer.state().durable.file);
+        let written_end = if is_rewriting { 0 } else { self.writer.written_end.load(Ordering::Acquire) };
+        let plan = state.append(entries, bytes, &sizes, written_end);
+        send(Job { plan, last_index, raised_version, completion: Completion::Flushed(callback) });
+        Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
@@ -256,8 +298,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             }
             _ => purged,
         };
-        let plan = self.state().truncate(log_id.index, last);
-        self.write(plan).await.map_err(write_failed)?;
+        self.write(|state| Ok(state.truncate(log_id.index, last))).await.map_err(write_failed)?;
         // Lower `written_end`, the index below which entries are on disk and may be evicted from the cache. New entries
         // will reuse the truncated indexes, and must stay cached until they are written.
         self.writer.written_end.store(log_id.index, Ordering::Release);
@@ -265,9 +306,26 @@ impl RaftLogStorage<TypeConfig> for WalStore {
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
-        let plan = self.state().purge(log_id);
-        self.write(plan).await.map_err(write_failed)
+        self.write(|state| Ok(state.purge(log_id))).await.map_err(write_failed)
     }
+}
+
+/// Returns the records of `entries`, and the size of each.
+fn encode_entries(entries: &[Entry]) -> io::Result<(Vec<u8>, Vec<u32>)> {
+    let (mut bytes, mut sizes) = (Vec::new(), Vec::with_capacity(entries.len()));
+    for entry in entries {
+        let start = bytes.len();
+        record::encode_entry(&mut bytes, entry)?;
+        let size = bytes.len() - start;
+        if size > disk_frame::HEADER_BYTES + disk_frame::MAX_RECORD_BYTES {
+            // Refuse to write an oversized record, which recovery would treat as corrupt.
+            let message =
+                format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+        }
+        sizes.push(u32::try_from(size).map_err(io::Error::other)?);
+    }
+    Ok((bytes, sizes))
 }
 
 /// The metadata version that `entry` raises the log to, if it does.

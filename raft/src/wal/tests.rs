@@ -422,3 +422,32 @@ async fn empty_or_reversed_ranges_return_no_entries() {
     assert_eq!(wal.try_get_log_entries(3..=3).await.unwrap(), [entry(3, 0)]);
     assert_eq!(wal.limited_get_log_entries(2, 5).await.unwrap().len(), 3);
 }
+
+#[tokio::test]
+async fn rewritten_log_keeps_its_vote_and_entries_even_beside_an_old_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
+    let blank = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank };
+    let mut wal = open();
+    wal.save_vote(&Vote::new(7, 2)).await.unwrap();
+    wal.blocking_append((0..10).map(blank)).await.unwrap();
+    wal.purge(log_id(1, 4)).await.unwrap();
+    wal.verify().await.unwrap();
+    let old = list(&OsDisk, dir.path(), ".log").unwrap().remove(0);
+    let content = fs::read(&old).unwrap();
+    fs::remove_file(&old).unwrap();
+    wal.verify().await.unwrap_err();
+    wal.rewrite().await.unwrap();
+    wal.blocking_append([blank(10)]).await.unwrap();
+    wal.verify().await.unwrap();
+    drop(wal);
+    for is_old_file_left in [false, true] {
+        if is_old_file_left {
+            fs::write(&old, &content).unwrap();
+        }
+        let mut wal = open();
+        let entries = wal.try_get_log_entries(..).await.unwrap();
+        assert_eq!(entries.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), [5, 6, 7, 8, 9, 10]);
+        assert_eq!((wal.vote(), wal.purged()), (Vote::new(7, 2), Some(log_id(1, 4))));
+    }
+}

@@ -18,9 +18,9 @@ use tokio::time::Instant;
 
 use super::checkpoint::{Checkpoint, WalPosition};
 use super::memory_state::WritePlan;
-use crate::format_version;
 use crate::mutex::lock;
 use crate::types::{LogId, TypeConfig};
+use crate::{dir_listing, format_version};
 
 /// The queue capacity. openraft awaits most writes one by one, so more than two are rarely queued.
 const QUEUED_JOBS_MAX: usize = 64;
@@ -111,9 +111,11 @@ impl Writer {
         )
     }
 
-    /// Queues a job. Fails only if the writer thread has ended, in which case the job and its callback are dropped.
-    pub(super) async fn send(&self, job: Job) -> io::Result<()> {
-        self.tasks.send(Task::Write(job)).await.map_err(|_| io::Error::other("the metadata log is closed"))
+    /// Waits for room in the queue, so that the caller can plan a job and queue it in one step. Jobs must be written in
+    /// the order of their plans. Fails only if the writer thread has ended.
+    pub(super) async fn reserve(&self) -> io::Result<impl FnOnce(Job)> {
+        let permit = self.tasks.reserve().await.map_err(|_| io::Error::other("the metadata log is closed"))?;
+        Ok(move |job| permit.send(Task::Write(job)))
     }
 
     /// Records the last committed entry in the checkpoint, without waiting. If the queue is full, the update is
@@ -238,6 +240,10 @@ impl WriterThread {
             if let Some((number, prologue)) = &job.plan.roll {
                 self.write(&group)?;
                 group.clear();
+                if job.plan.is_rewrite {
+                    self.replace_files(*number, prologue)?;
+                    continue;
+                }
                 // Flush the old file before creating the new one, because recovery tolerates a torn write only in the
                 // last file.
                 self.active.file.sync()?;
@@ -253,6 +259,21 @@ impl WriterThread {
         }
         self.write(&group)?;
         self.active.file.sync()
+    }
+
+    /// Makes the file `number` the only one. It appears atomically, because a torn one would hide flushed entries.
+    fn replace_files(&mut self, number: u64, content: &[u8]) -> io::Result<()> {
+        let (disk, new) = (&*self.disk, path(&self.dir, number));
+        file_io::write_file(disk, &new, content)?;
+        self.active = ActiveFile { file: disk.open(&new, false)?, number, bytes: content.len() as u64 };
+        // The checkpoint file may have been deleted too.
+        self.checkpoint_file = self.checkpoint.open(disk, &self.dir, true).map_err(io::Error::other)?;
+        for old in dir_listing::list(disk, &self.dir, ".log").map_err(io::Error::other)? {
+            if old != new {
+                file_io::remove_if_exists(disk, &old)?;
+            }
+        }
+        disk.sync_dir(&self.dir)
     }
 
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
