@@ -9,15 +9,15 @@ use rustix::process::Signal;
 use test_support::binary_under_test::{ottla_path, run_to_completion};
 use test_support::supervisor::{Node, Supervisor, request};
 
-const METADATA_DIR: &str = "ottla-metadata";
+pub(crate) const METADATA_DIR: &str = "ottla-metadata";
 
-fn run(args: &[&str], input: &str) -> Output {
+pub(crate) fn run(args: &[&str], input: &str) -> Output {
     let mut command = Command::new(ottla_path());
     command.args(args);
     run_to_completion(command, input)
 }
 
-fn ottla(args: &[&str], input: &str) -> String {
+pub(crate) fn ottla(args: &[&str], input: &str) -> String {
     let output = run(args, input);
     assert!(output.status.success(), "ottla {args:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
@@ -27,26 +27,26 @@ fn recover(node: &Node, flags: &[&str]) -> String {
     ottla(&[&["cluster", "recover", node.data_dir.to_str().unwrap()], flags].concat(), "")
 }
 
-fn records(range: std::ops::Range<u32>) -> String {
+pub(crate) fn records(range: std::ops::Range<u32>) -> String {
     range.map(|number| format!("{number}\n")).collect()
 }
 
-fn produce(node: &Node, topic: &str, lines: &str) {
+pub(crate) fn produce(node: &Node, topic: &str, lines: &str) {
     ottla(&["produce", topic, "--acks", "all", "-b", &node.client_address()], lines);
 }
 
 /// Creates a topic with one partition and the records 0 to 99.
-fn create_topic_with_records(node: &Node, topic: &str) {
+pub(crate) fn create_topic_with_records(node: &Node, topic: &str) {
     ottla(&["topic", "create", topic, "--partitions", "1", "-b", &node.client_address()], "");
     produce(node, topic, &records(0..100));
 }
 
-fn consume(node: &Node, topic: &str) -> String {
+pub(crate) fn consume(node: &Node, topic: &str) -> String {
     let newest_first = ottla(&["consume", topic, "--newest", "1000", "-b", &node.client_address()], "");
     newest_first.lines().rev().map(|line| format!("{line}\n")).collect()
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
 }
@@ -60,7 +60,7 @@ fn back_up(cluster: &mut Supervisor, id: i32) -> PathBuf {
     backup
 }
 
-async fn start_healthy(count: i32) -> Supervisor {
+pub(crate) async fn start_healthy(count: i32) -> Supervisor {
     let mut cluster = Supervisor::new(count, Path::new(ottla_path()), &[]);
     cluster.start_all();
     cluster.wait_until_healthy().await;
@@ -68,12 +68,12 @@ async fn start_healthy(count: i32) -> Supervisor {
     cluster
 }
 
-async fn until_ready(cluster: &mut Supervisor, id: i32) {
+pub(crate) async fn until_ready(cluster: &mut Supervisor, id: i32) {
     cluster.wait_until("the node is ready", async |cluster| cluster.nodes[&id].http_get("/readyz")).await;
 }
 
 /// Waits until the other two nodes no longer send clients to the node that is down.
-async fn until_fenced(cluster: &mut Supervisor, down: i32) {
+pub(crate) async fn until_fenced(cluster: &mut Supervisor, down: i32) {
     let is_replaced = async |cluster: &Supervisor| {
         for node in cluster.nodes.values().filter(|node| node.id != down) {
             let metadata = request(&node.client_address(), &MetadataRequest::default()).await?;
@@ -95,13 +95,13 @@ async fn until_waiting(cluster: &mut Supervisor, id: i32, reason: &str) {
     cluster.wait_until("the node says why it waits", reports_reason).await;
 }
 
-fn assert_exits_with(node: &mut Node, reason: &str) {
+pub(crate) fn assert_exits_with(node: &mut Node, reason: &str) {
     node.start();
     assert_eq!(node.wait().code(), Some(1));
     assert!(node.log().lines().any(|line| line.contains("ERROR") && line.contains(reason)), "{}", node.log());
 }
 
-async fn assert_all_records_readable(cluster: &mut Supervisor, topics: &[&str]) {
+pub(crate) async fn assert_all_records_readable(cluster: &mut Supervisor, topics: &[&str]) {
     cluster.wait_until_healthy().await;
     for (node, topic) in cluster.nodes.values().flat_map(|node| topics.iter().map(move |topic| (node, topic))) {
         assert_eq!(consume(node, topic), records(0..100), "{topic} through node {}", node.id);
@@ -109,7 +109,7 @@ async fn assert_all_records_readable(cluster: &mut Supervisor, topics: &[&str]) 
 }
 
 /// Flips one bit of the metadata entry that created a topic.
-fn damage_metadata(node: &Node, topic: &str) -> (PathBuf, Vec<u8>) {
+pub(crate) fn damage_metadata(node: &Node, topic: &str) -> (PathBuf, Vec<u8>) {
     let path = node.data_dir.join(METADATA_DIR).join("wal-00000000000000000000.log");
     let mut content = fs::read(&path).unwrap();
     let position = content.windows(topic.len()).position(|bytes| bytes == topic.as_bytes()).unwrap();
