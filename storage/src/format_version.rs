@@ -68,6 +68,8 @@ pub fn raise(disk: &dyn Disk, dir: &Path, version: u32) -> io::Result<()> {
 /// Like [`raise`], but also replaces a version that this release does not know, and does not flush an intact file. The
 /// caller must hold the directory's lock, and know that no newer release has used it.
 pub fn restore(disk: &dyn Disk, dir: &Path, version: u32) -> io::Result<()> {
+    // Format 3 ends with its journal, and writing it again would claim that the journal is lost.
+    let version = if version == V2_WITH_JOURNAL { V2 } else { version };
     let found = read(disk, dir)?.map(|format| format.version).filter(|found| (V1..=NEWEST).contains(found));
     if found >= Some(version) {
         return Ok(());
