@@ -7,6 +7,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use memmap2::{Advice, Mmap, MmapOptions, MmapRaw};
 
+use super::bus_error::Protection;
+
 /// Maps a file range and populates its pages. A read error is therefore returned here instead of raising a signal
 /// later, and sending the bytes never blocks on the disk.
 pub(crate) fn map_range(file: &File, position: u64, length: usize) -> io::Result<Bytes> {
@@ -23,8 +25,17 @@ pub(crate) fn map_range(file: &File, position: u64, length: usize) -> io::Result
     Ok(Bytes::from_owner(MappedBytes(map)))
 }
 
+/// Like [`map_range`], for a file with a name, which others can truncate. Pages that disappear read as zeros.
+pub(crate) fn map_protected(file: &File, position: u64, length: usize) -> io::Result<Bytes> {
+    let bytes = map_range(file, position, length)?;
+    if bytes.is_empty() {
+        return Ok(bytes);
+    }
+    Ok(Bytes::from_owner(ProtectedBytes { _protection: Protection::new(bytes.as_ptr(), length), bytes }))
+}
+
 fn map(file: &File, position: u64, length: usize) -> io::Result<Mmap> {
-    // Accessing a page beyond the end of the file would kill the process with SIGBUS.
+    // Accessing a page beyond the end of the file would raise SIGBUS.
     if file.metadata()?.len() < position.saturating_add(length as u64) {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
@@ -41,22 +52,26 @@ fn map(file: &File, position: u64, length: usize) -> io::Result<Mmap> {
 /// A lazy memory map that starts at a file's first byte and may extend beyond its end. No page is read or entered into
 /// the page tables until it is accessed.
 #[derive(Debug)]
-pub(crate) struct FileMap(MmapRaw);
+pub(crate) struct FileMap {
+    _protection: Protection,
+    map: MmapRaw,
+}
 
 impl FileMap {
     /// Maps `length` bytes. Fails if the address space is unavailable.
     pub(crate) fn new(file: &File, length: usize) -> io::Result<FileMap> {
-        Ok(FileMap(MmapOptions::new().len(length).map_raw_read_only(file)?))
+        let map = MmapOptions::new().len(length).map_raw_read_only(file)?;
+        Ok(FileMap { _protection: Protection::new(map.as_ptr(), length), map })
     }
 
     /// Returns the address of the first byte.
     pub(crate) fn address(&self) -> usize {
-        self.0.as_ptr() as usize
+        self.map.as_ptr() as usize
     }
 
     /// Returns the length in bytes.
     pub(crate) fn length(&self) -> usize {
-        self.0.len()
+        self.map.len()
     }
 
     /// Whether every page of a range is in the page cache and fully read. Returns false if the kernel cannot tell.
@@ -88,8 +103,19 @@ impl FileMap {
         // long enough.
         #[allow(unsafe_code)]
         unsafe {
-            std::slice::from_raw_parts(self.0.as_ptr().add(range.start), range.len())
+            std::slice::from_raw_parts(self.map.as_ptr().add(range.start), range.len())
         }
+    }
+}
+
+struct ProtectedBytes {
+    _protection: Protection,
+    bytes: Bytes,
+}
+
+impl AsRef<[u8]> for ProtectedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 

@@ -3,6 +3,7 @@
 //! All log I/O goes through [`Disk`], so that tests can transparently substitute a simulated disk that loses unsynced
 //! data, tears writes and fails operations.
 
+mod bus_error;
 mod cachestat;
 mod direct_io;
 pub(crate) mod fail_stop;
@@ -281,7 +282,7 @@ impl DiskFile for OsFile {
     }
 
     fn map(&self, position: u64, length: usize) -> io::Result<Bytes> {
-        mmap::map_range(&self.file, position, length)
+        mmap::map_protected(&self.file, position, length)
     }
 
     fn os_file(&self) -> Option<Arc<File>> {
