@@ -11,6 +11,7 @@ use bytes::Bytes;
 use super::{LogDir, aside_name, is_aside_name, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
+use crate::file_io::remove_file;
 use crate::log::PartitionLog;
 use crate::metadata_files::partition_metadata;
 use crate::segment::file_name;
@@ -90,6 +91,14 @@ impl LogDir {
         list_copies(&*self.shared.disk, &self.path, DAMAGED_SUFFIX)
     }
 
+    /// Deletes the segments of a damaged copy that end at or below `offset`.
+    pub fn trim_damaged_copy(&self, copy: &DamagedCopy, offset: i64) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        let bases = segment_bases(disk, &copy.path)?;
+        let mut below = bases.windows(2).take_while(|pair| pair[1] <= offset);
+        below.try_for_each(|pair| remove_file(disk, &copy.path.join(file_name(pair[0], ".log"))))
+    }
+
     /// Deletes a damaged copy.
     pub fn remove_damaged_copy(&self, copy: &DamagedCopy) -> Result<(), StorageError> {
         self.shared.disk.remove_dir(&copy.path).map_err(StorageError::io("remove", &copy.path))
@@ -120,24 +129,37 @@ impl PartitionLog {
 
     fn batches_after_end(&self, copy: &Path) -> Result<Vec<u8>, StorageError> {
         let (disk, end, last_epoch) = (&*self.shared.disk, self.log_end_offset(), self.last_epoch());
-        let Some(base) = segment_bases(disk, copy)?.into_iter().rfind(|base| *base <= end) else {
-            return Ok(Vec::new());
-        };
-        let (mut batches, mut next_position) = (Vec::new(), 0);
-        visit_intact(disk, copy, base, |batch, position| {
+        let bases = segment_bases(disk, copy)?;
+        let Some(index) = bases.iter().rposition(|base| *base <= end) else { return Ok(Vec::new()) };
+        let (mut batches, mut next_position, mut next_offset) = (Vec::new(), Some(0), bases[index]);
+        // Where the last of `batches` starts, if it follows an offset gap. Its base offset may then be too high, until the
+        // next batch shows otherwise.
+        let mut unconfirmed = None;
+        visit_intact(disk, copy, bases[index], |batch, position| {
             // Check whether this batch starts at the byte where the previous one ended. If so, an offset gap between
-            // them is due to compaction. If not, damaged bytes were skipped, and records may be missing.
-            let is_adjacent = position == std::mem::replace(&mut next_position, position + batch.size_bytes() as u64);
-            if batch.last_offset() < end {
+            // them is due to compaction. If not, damaged bytes were skipped, and records may be missing. They may also be
+            // missing after a batch that overlaps its predecessor.
+            let overlaps = batch.base_offset() < next_offset;
+            let is_adjacent = next_position == Some(position) && !overlaps;
+            let follows_gap = is_adjacent && batch.base_offset() > next_offset;
+            next_position = (!overlaps).then_some(position + batch.size_bytes() as u64);
+            next_offset = batch.next_offset();
+            batches.truncate(unconfirmed.take().filter(|_| !is_adjacent).unwrap_or(usize::MAX));
+            // A batch of an earlier epoch is from before the log end, whatever its base offset says.
+            let is_earlier = batch.last_offset() < end || (follows_gap && batch.partition_leader_epoch() < last_epoch);
+            if is_earlier && batches.is_empty() {
                 return ControlFlow::Continue(());
             }
             let follows = is_adjacent || (batches.is_empty() && batch.base_offset() == end);
             if !follows || batch.partition_leader_epoch() < last_epoch || batches.len() >= SALVAGE_BYTES {
                 return ControlFlow::Break(());
             }
+            unconfirmed = follows_gap.then_some(batches.len());
             batches.extend_from_slice(batch.as_bytes());
             ControlFlow::Continue(())
         })?;
+        let fits_segment = bases.get(index + 1).is_some_and(|next_base| next_offset <= *next_base);
+        batches.truncate(unconfirmed.filter(|_| !fits_segment).unwrap_or(usize::MAX));
         Ok(batches)
     }
 
