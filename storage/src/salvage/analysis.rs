@@ -55,11 +55,16 @@ impl PartitionAnalysis {
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(StorageError::io("list", &dir)(error)),
         };
+        let (recovery_point, log_start) = checkpoints.recovery_point_and_log_start(&partition);
+        let was_cleaned = checkpoints.cleaned_offset(&partition) > 0;
+        let named =
+            names.iter().filter_map(|name| [".log", ".snapshot"].iter().find_map(|end| parse_file_offset(name, end)));
+        let known_ends: Vec<i64> = named.chain([recovery_point]).filter(|_| !was_cleaned).collect();
         let (mut segments, mut set_aside) = (Vec::new(), Vec::new());
         for name in &names {
             if let Some(base_offset) = parse_file_offset(name, ".log").or_else(|| parse_file_offset(name, SWAP_SUFFIX))
             {
-                segments.push(SegmentFile::read(disk, &dir, name, base_offset)?);
+                segments.push(SegmentFile::read(disk, &dir, name, base_offset, &known_ends)?);
             } else if LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
                 let path = dir.join(name);
                 let bytes = disk.open(&path, false).and_then(|file| file.len());
@@ -68,9 +73,7 @@ impl PartitionAnalysis {
                 set_aside.push(SetAside { file: name.clone(), position: 0, bytes, reason });
             }
         }
-        let (recovery_point, log_start) = checkpoints.recovery_point_and_log_start(&partition);
-        let is_compacted =
-            checkpoints.cleaned_offset(&partition) > 0 || segments.iter().any(|segment| segment.is_compacted);
+        let is_compacted = was_cleaned || segments.iter().any(|segment| segment.is_compacted);
         let segments = without_superseded(segments, &mut set_aside);
         let kept = longest_run(segments, ContinuityRules { log_start, is_compacted }, &mut set_aside);
         set_aside.extend(kept.iter().filter_map(SegmentFile::set_aside_tail));
@@ -106,21 +109,38 @@ impl PartitionAnalysis {
 }
 
 impl SegmentFile {
-    fn read(disk: &dyn Disk, dir: &Path, name: &str, base_offset: i64) -> Result<SegmentFile, StorageError> {
+    /// `known_ends` are offsets at which the log once ended. It is empty if compaction may have removed the batches there.
+    fn read(
+        disk: &dyn Disk,
+        dir: &Path,
+        name: &str,
+        base_offset: i64,
+        known_ends: &[i64],
+    ) -> Result<SegmentFile, StorageError> {
         let path = dir.join(name);
         let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
         let bytes = file.len().map_err(StorageError::io("read", &path))?;
         let (mut end_offset, mut is_compacted) = (base_offset, name.ends_with(SWAP_SUFFIX));
-        let scan_end = scan(&*file, &path, 0..bytes, true, |batch, _| {
+        // The state before the last batch, if that follows a gap and may have too high a base offset.
+        let (mut before_gap, mut is_moved) = (None, false);
+        let scan_end = scan(&*file, &path, 0..bytes, true, |batch, position| {
             let (first, last) = (batch.base_offset(), batch.last_offset());
             if first < end_offset || last < first || last - base_offset > i64::from(i32::MAX) {
+                is_moved |= first < end_offset;
                 return Err(format!("offsets {first} to {last} cannot follow offset {end_offset}"));
             }
+            before_gap = (first > end_offset).then_some((position, end_offset, is_compacted));
+            let end_without_gap = end_offset + (batch.next_offset() - first);
+            is_moved = before_gap.is_some() && !is_compacted && known_ends.contains(&end_without_gap);
             is_compacted |= i64::from(batch.record_count()) < batch.next_offset() - end_offset;
             end_offset = batch.next_offset();
             Ok(())
         })?;
-        let (name, intact_bytes, tail_error) = (name.to_owned(), scan_end.position, scan_end.invalid);
+        let (name, mut intact_bytes, mut tail_error) = (name.to_owned(), scan_end.position, scan_end.invalid);
+        if let Some(before) = before_gap.filter(|_| is_moved) {
+            (intact_bytes, end_offset, is_compacted) = before;
+            tail_error = Some(format!("the batch after offset {} has a wrong base offset", end_offset - 1));
+        }
         Ok(SegmentFile { name, base_offset, bytes, intact_bytes, end_offset, tail_error, is_compacted })
     }
 
