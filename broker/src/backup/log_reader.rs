@@ -11,9 +11,6 @@ use super::error::BackupError;
 use crate::partition::Partition;
 use crate::remote::BLOCK_BYTES;
 
-/// A block with more chunks than this is copied into one, so that it is not sent in tiny writes.
-const CHUNKS_MAX: usize = 32;
-
 /// The approximate size of the batches at `offsets`.
 pub(super) fn size_bytes(partition: &Partition, offsets: &Range<i64>) -> usize {
     let log = partition.log();
@@ -45,11 +42,12 @@ fn read_from(log: &PartitionLog, offsets: &Range<i64>, is_stable: bool) -> Resul
         (offset, size_bytes) = (last.next_offset(), size_bytes + read.records.len());
         chunks.extend_from_slice(read.records.chunks());
     }
-    // A small read may be a slice of a much larger buffer.
-    if chunks.len() > CHUNKS_MAX || size_bytes < BLOCK_BYTES / 2 {
-        chunks = vec![chunks.concat().into()];
+    // A chunk may be a slice of a much larger buffer, or mapped from a file that is damaged before the upload ends.
+    let block = Bytes::from(chunks.concat());
+    if !batches(&block).all(|batch| batch.is_ok_and(|batch| batch.is_crc_valid())) {
+        return Err(log.corrupt_error(offsets.start, "the segment changed during the read".to_owned()).into());
     }
-    Ok(NewBlock::new(offsets.start, chunks, &aborted))
+    Ok(NewBlock::new(offsets.start, vec![block], &aborted))
 }
 
 /// Classifies a failed read, and has a damaged log repaired.
