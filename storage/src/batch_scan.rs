@@ -11,6 +11,7 @@ use bytes::Bytes;
 use protocol::records::{Batch, CRC_START, HEADER_LEN, batches};
 
 use crate::disk::zero_copy::{file_location, read_nowait};
+use crate::segment::header::OffsetOrder;
 
 const BLOCK_BYTES: usize = 64 << 10;
 
@@ -61,7 +62,18 @@ pub fn scan_batches(chunks: &[Bytes], may_block: bool) -> Vec<ScannedBatch> {
             break;
         }
     }
+    if chunks.iter().any(|chunk| file_location(chunk).is_some()) {
+        scanned.truncate(count_in_order(&scanned));
+    }
     scanned
+}
+
+/// Returns how many of the batches have trustworthy base offsets. The log has checked that of the first.
+fn count_in_order(scanned: &[ScannedBatch]) -> usize {
+    let mut order = OffsetOrder::new(0..i64::MAX);
+    let headers = scanned.iter().map(ScannedBatch::header);
+    let count = headers.take_while(|batch| order.advance(batch.base_offset(), batch.last_offset()).is_ok()).count();
+    count - usize::from(count > 1 && order.follows_gap())
 }
 
 /// Reads a range of batches from its start to its end.

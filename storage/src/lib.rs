@@ -50,6 +50,7 @@ pub use journal::{CheckpointScope, Journal};
 pub use log::cleaner::{CompactionBacklog, CompactionLimits, CompactionStats, Throttler};
 pub use log::follower_append::FollowerAppendInfo;
 pub use log::future_log::FutureLog;
+pub use log::offset_gaps::OffsetGap;
 pub use log::retention::ClosedSegment;
 pub use log::shutdown::LogCloser;
 pub use log::tiering::LocalRetention;

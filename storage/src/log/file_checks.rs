@@ -48,7 +48,7 @@ impl PartitionLog {
         // Scan again from an earlier offset: the first scan may have started at the last batch and missed its
         // predecessor.
         let Some((previous_end, _, epoch)) = read_last(base_offset - 1)? else { return Ok(None) };
-        if base_offset > previous_end && !self.config().compact && self.cleaned_offset() == 0 {
+        if base_offset > previous_end && !self.expects_gaps() {
             return Ok(Some(previous_end));
         }
         let last_epoch = self.last_epoch();

@@ -129,6 +129,9 @@ impl PartitionLog {
             Some(active) if !active.can_hold(summary.last_offset) => {
                 // The batch follows an offset gap that is too large for the index's relative offsets. No replica has
                 // records in the gap, so start a new segment at the batch.
+                if base > self.log_end_offset() {
+                    self.expect_gaps()?;
+                }
                 self.log_end_offset.store(base, Ordering::Release);
                 self.roll_at(writer, base, now_ms)
             }
@@ -169,7 +172,14 @@ impl PartitionLog {
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<(), StorageError> {
-        let disk = &*self.shared.disk;
+        let (disk, mut next_offset) = (&*self.shared.disk, self.log_end_offset());
+        if run
+            .batches
+            .iter()
+            .any(|batch| batch.base_offset() > std::mem::replace(&mut next_offset, batch.next_offset()))
+        {
+            self.expect_gaps()?;
+        }
         segment.write(disk, &run.bytes, config.preallocate.then_some(segment_bytes(config)))?;
         segment.touch(now_ms);
         let mut end = self.log_end_offset();

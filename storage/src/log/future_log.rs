@@ -144,7 +144,10 @@ impl FutureLog {
         let range = copy.copied_bytes..view.size_bytes.min(copy.copied_bytes.saturating_add(max_bytes));
         if is_new || !range.is_empty() {
             let (source, to) = (segment.file(source_disk)?, self.dir.join(file_name(base, ".log")));
-            copy_range((&*source, segment.path()), &*self.disk, &to, range.clone())?;
+            match copy_range((&*source, segment.path()), &*self.disk, &to, range.clone()) {
+                Err(error @ StorageError::Io { operation: "read", .. }) => segment.note_damage(Err(error))?,
+                copied => copied?,
+            }
             (copy.copied_bytes, copy.has_indexes) = (range.end, false);
         }
         if !view.is_active && !copy.has_indexes && copy.copied_bytes == view.size_bytes {

@@ -13,7 +13,9 @@ mod file_checks;
 pub(crate) mod follower_append;
 pub(crate) mod future_log;
 mod idle_files;
+mod index_rebuild;
 mod journaling;
+pub(crate) mod offset_gaps;
 pub(crate) mod pending_deletes;
 mod read;
 mod read_committed;
@@ -61,6 +63,7 @@ use pending_deletes::PendingDeletes;
 use read_committed::SegmentSeqlock;
 use recovery::RecoveredLog;
 use restart_points::RestartPoints;
+use scrub::ScrubState;
 use tail_cache::{CachedTail, TailCache};
 use transactions::UnstableTxns;
 use writer_role::WriterRole;
@@ -139,6 +142,7 @@ pub struct PartitionLog {
     /// after `writer`.
     restart_points: Mutex<RestartPoints>,
     cleaner: CleanerState,
+    scrub: ScrubState,
     segment_seqlock: SegmentSeqlock,
     /// Serializes flushes, so that the flushed offset never covers data that another flush is still writing.
     flush_lock: Mutex<()>,
@@ -179,11 +183,14 @@ impl PartitionLog {
         let cleaned = shared.checkpoints.cleaned_offset(&partition);
         // Recovery has flushed every segment, so mark them all as synced.
         recovered.segments.iter().for_each(|segment| segment.mark_synced());
-        PartitionLog {
+        let ends = recovered.segments.iter().skip(1).map(|next| next.base_offset()).chain([recovered.log_end_offset]);
+        recovered.segments.iter().zip(ends).for_each(|(segment, end)| segment.set_end_offset(end));
+        let log = PartitionLog {
             journaled_offset: AtomicI64::new(0),
             // If the log existed before, the journal may still have entries from the last time that it was open.
             journal_entries_end: Mutex::new(if recovered.has_dir { shared.journal.written_bytes() } else { 0 }),
             cleaner: CleanerState::new(cleaned),
+            scrub: ScrubState::default(),
             segment_seqlock: SegmentSeqlock::default(),
             shared,
             partition,
@@ -214,7 +221,9 @@ impl PartitionLog {
             closed_cleanly: AtomicBool::new(false),
             deleted: AtomicBool::new(false),
             high_watermark: AtomicI64::new(ALL_COMMITTED),
-        }
+        };
+        log.check_last_batch();
+        log
     }
 
     /// Returns the partition that this log stores.

@@ -1,19 +1,23 @@
 //! The read path: serves batches from the tail cache (recent batches in memory), by reading files, or as zero-copy file
 //! ranges.
+//!
+//! No checksum covers a batch's base offset and leader epoch. A read from a file checks both for the first batch that
+//! it returns, and for the others unless it is a zero-copy read. Followers rely on that.
 
 use std::cell::Cell;
 use std::io;
-use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use protocol::records::batches;
+use protocol::records::{Batch, batches};
 
 use super::{PartitionLog, ReadBatches};
 use crate::error::{ReadError, StorageError};
 use crate::file_io::read_exact;
-use crate::segment::ReadParams;
+use crate::mutex::lock;
+use crate::segment::header::OffsetOrder;
 use crate::segment::mmap_budget::{COPY_MAX_BYTES, SEND_MIN_BYTES};
+use crate::segment::{BatchRange, ReadParams};
 
 impl PartitionLog {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
@@ -74,13 +78,22 @@ impl PartitionLog {
         let segment = &segments[index.checked_sub(1)?];
         let _truncation_guard = segment.try_block_truncation().filter(|_| !segment.is_damaged())?;
         let mapping = segment.try_mapping()?;
-        let (range, next_offset) = segment.try_locate(&mapping, request)?;
-        if range.end - range.start < SEND_MIN_BYTES {
-            return copy_range(range, next_offset, request, |buffer, position| mapping.read_nowait(buffer, position))
-                .ok()?;
+        let range = segment.try_locate(&mapping, request).filter(|range| self.is_in_one_epoch(range))?;
+        if range.bytes.end - range.bytes.start < SEND_MIN_BYTES {
+            return copy_range(range, request, |buffer, position| mapping.read_nowait(buffer, position)).ok()?;
         }
-        segment.record_mapped(range.end);
-        Some(zero_copy_result(mapping.resident_window(range)?, next_offset, request))
+        segment.record_mapped(range.bytes.end);
+        Some(zero_copy_result(mapping.resident_window(range.bytes)?, range.next_offset, request))
+    }
+
+    /// Whether all batches of `range` were written in the leader epoch that the first one states. The receiver can then
+    /// tell that any other epoch among them is damage.
+    fn is_in_one_epoch(&self, range: &BatchRange) -> bool {
+        let (epochs, first) = (lock(&self.epochs), &range.first);
+        range.bytes.is_empty()
+            || [first.base_offset, range.next_offset - 1]
+                .iter()
+                .all(|offset| epochs.agrees(*offset, first.leader_epoch))
     }
 
     fn read_with(
@@ -139,27 +152,37 @@ impl PartitionLog {
         }
         let disk = &*self.shared.disk;
         let _truncation_guard = segment.block_truncation();
-        let Some(mapping) = segment.mapping(disk)? else { return Ok(None) };
-        let Some((range, next_offset)) = segment.locate(disk, &mapping, request)? else { return Ok(None) };
-        let read = if range.end - range.start < SEND_MIN_BYTES {
-            let read = |buffer: &mut [u8], position| read_exact(mapping.disk_file(), buffer, position);
-            copy_range(range, next_offset, request, read)
+        let Some(mapping) = segment.note_damage(segment.mapping(disk))? else { return Ok(None) };
+        let range = segment.note_damage(segment.locate(disk, &mapping, request))?;
+        let Some(range) = range.filter(|range| self.is_in_one_epoch(range)) else { return Ok(None) };
+        let read = if range.bytes.end - range.bytes.start < SEND_MIN_BYTES {
+            copy_range(range, request, |buffer, position| read_exact(mapping.disk_file(), buffer, position))
         } else {
-            segment.record_mapped(range.end);
-            let window = mapping.window(range, segment.size());
-            window.map(|window| window.map(|window| zero_copy_result(window, next_offset, request)))
+            segment.record_mapped(range.bytes.end);
+            let window = mapping.window(range.bytes, segment.size());
+            window.map(|window| window.map(|window| zero_copy_result(window, range.next_offset, request)))
         };
-        read.map_err(StorageError::io("read", segment.path()))
+        segment.note_damage(read.map_err(StorageError::io("read", segment.path())))
     }
 
     fn read_files(&self, request: ReadParams) -> Result<ReadBatches, StorageError> {
         let segments = self.segments();
         let first = segments.partition_point(|segment| segment.base_offset() <= request.offset).saturating_sub(1);
-        for segment in &segments[first..] {
-            if segment.base_offset() >= request.upper_bound {
+        for (index, segment) in segments.iter().enumerate().skip(first) {
+            let base_offset = segment.base_offset();
+            if index > first
+                && base_offset <= request.upper_bound
+                && !self.may_end_early(&segments[index - 1], base_offset)
+            {
+                let (path, position) = (segments[index - 1].path().to_owned(), segments[index - 1].size());
+                let reason = format!("the records from offset {} to the next segment are missing", request.offset);
+                return Err(StorageError::Corrupt { path, position, reason });
+            }
+            if base_offset >= request.upper_bound {
                 break;
             }
-            let bytes = segment.read(&*self.shared.disk, &self.shared.map_budget, request)?;
+            let bytes =
+                self.cut_at_wrong_epoch(segment.read(&*self.shared.disk, &self.shared.map_budget, request)?)?;
             // An empty result normally means that compaction removed the offsets here, and the next segment has the
             // following records. Without `at_least_one`, it can also mean that the first batch exceeds the size limit.
             let hit_limit = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
@@ -172,6 +195,24 @@ impl PartitionLog {
         }
         Ok(ReadBatches::default())
     }
+
+    /// Returns the batches before the first whose leader epoch is damaged, or an error if there are none.
+    fn cut_at_wrong_epoch(&self, bytes: Bytes) -> Result<Bytes, StorageError> {
+        let (epochs, mut position) = (lock(&self.epochs), 0);
+        for batch in batches(&bytes).map_while(Result::ok) {
+            if !epochs.agrees(batch.base_offset(), batch.partition_leader_epoch()) {
+                drop(epochs);
+                // Not every disagreement is damage, and the scrubber knows the exception.
+                return match self.find_damage_at(batch.base_offset())? {
+                    None => Ok(bytes.clone()),
+                    Some(damage) if position == 0 => Err(damage.to_error()),
+                    Some(_) => Ok(bytes.slice(..position)),
+                };
+            }
+            position += batch.size_bytes();
+        }
+        Ok(bytes)
+    }
 }
 
 fn zero_copy_result(window: Bytes, next_offset: i64, request: ReadParams) -> ReadBatches {
@@ -182,8 +223,7 @@ fn zero_copy_result(window: Bytes, next_offset: i64, request: ReadParams) -> Rea
 /// Copies a file range that is too short for a zero-copy send. Returns `None` if any batch in the range is damaged; the
 /// slower read path then locates the damage.
 fn copy_range(
-    range: Range<u64>,
-    next_offset: i64,
+    BatchRange { bytes: range, next_offset, first }: BatchRange,
     request: ReadParams,
     read: impl FnOnce(&mut [u8], u64) -> io::Result<()>,
 ) -> io::Result<Option<ReadBatches>> {
@@ -194,7 +234,13 @@ fn copy_range(
     let held_bytes = (range.end - range.start) as usize;
     let mut bytes = vec![0; held_bytes];
     read(&mut bytes, range.start)?;
-    if batches(&bytes).any(|batch| !batch.is_ok_and(|batch| batch.is_crc_valid())) {
+    let mut order = OffsetOrder::new(first.base_offset..next_offset);
+    let mut is_intact = |batch: Batch<'_>| {
+        batch.is_crc_valid()
+            && batch.partition_leader_epoch() == first.leader_epoch
+            && order.advance(batch.base_offset(), batch.last_offset()).is_ok()
+    };
+    if !batches(&bytes).all(|batch| batch.is_ok_and(&mut is_intact)) {
         return Ok(None);
     }
     Ok(Some(ReadBatches {

@@ -54,7 +54,7 @@ impl PartitionLog {
         let (segments, is_inside) = (self.segments(), offset < self.log_end_offset());
         let below = &segments[..segments.partition_point(|segment| segment.base_offset() < offset)];
         let Some((last, earlier)) = below.split_last() else { return 0 };
-        let position = is_inside.then(|| last.position_of(&*self.shared.disk, &self.shared.map_budget, offset).ok());
+        let position = is_inside.then(|| last.position_of(&*self.shared.disk, offset).ok());
         earlier.iter().map(|segment| segment.size()).sum::<u64>() + position.flatten().unwrap_or_else(|| last.size())
     }
 

@@ -161,7 +161,7 @@ impl PartitionLog {
                 self.remove_newest_first(&segments)?;
                 self.sync_names_and_epochs()?;
             }
-            Ok(())
+            self.shared.checkpoints.set_cleaned_offset(disk, &self.partition, 0)
         });
         dropped.inspect_err(|_| self.poison())?;
         self.flushed_offset.store(start, Ordering::Release);

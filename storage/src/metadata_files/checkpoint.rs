@@ -185,16 +185,17 @@ impl Checkpoints {
     pub(crate) fn truncate(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
         let mut tables = lock(&self.tables);
         tables.recovery_points.lower(partition, end);
-        tables.cleaner_offsets.lower(partition, end);
+        // A nonzero cleaner offset explains the log's offset gaps, which remain if the truncation is interrupted.
+        tables.cleaner_offsets.lower(partition, end.max(1));
         tables.high_watermarks.lower(partition, end);
         tables.write(disk)
     }
 
-    /// Durably records that a log is empty and starts at `start`.
+    /// Durably records that a log is empty and starts at `start`. The cleaner offset stays nonzero, as in a truncation.
     pub(crate) fn reset(&self, disk: &dyn Disk, partition: &TopicPartition, start: i64) -> Result<(), StorageError> {
         let mut tables = lock(&self.tables);
         tables.recovery_points.remove(partition);
-        tables.cleaner_offsets.remove(partition);
+        tables.cleaner_offsets.lower(partition, 1);
         tables.log_starts.set(partition, start);
         tables.high_watermarks.lower(partition, start);
         tables.write(disk)

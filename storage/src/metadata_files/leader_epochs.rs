@@ -124,7 +124,13 @@ impl LeaderEpochs {
 
     /// Returns the leader epoch in which `offset` was written.
     pub(crate) fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
-        self.entries.iter().rev().find(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
+        let index = self.entries.partition_point(|(_, start)| *start <= offset).checked_sub(1)?;
+        Some(self.entries[index].0)
+    }
+
+    /// Whether `offset` was written in `epoch`, as far as that is known.
+    pub(crate) fn agrees(&self, offset: i64, epoch: i32) -> bool {
+        self.epoch_for_offset(offset).is_none_or(|recorded| recorded == epoch)
     }
 
     /// Returns the largest epoch not above `epoch` and its end offset. An epoch older than all known epochs ends at

@@ -5,8 +5,7 @@
 //! missing or older manifest only means fewer checks. It is removed durably before the log itself removes or shortens a
 //! segment.
 
-use std::io::ErrorKind;
-use std::ops::ControlFlow;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use tracing::debug;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{read_file, write_unflushed};
+use crate::file_io::{read_file, replace_without_dir_sync, write_unflushed};
 use crate::segment::{Segment, file_name};
 
 const FILE: &str = "segment-manifest";
@@ -88,12 +87,12 @@ impl Manifest {
 
     /// Whether a segment's loaded indexes match the listed checksum. True if the manifest has no checksum for the
     /// segment at this size.
-    pub(crate) fn matches_indexes(&self, disk: &dyn Disk, segment: &Segment) -> Result<bool, StorageError> {
+    pub(crate) fn matches_indexes(&self, segment: &Segment) -> bool {
         match self.entry(segment.base_offset()) {
             Some(entry) if entry.size_bytes > 0 && entry.size_bytes == segment.size() => {
-                Ok(entry.index_checksum == index_checksum(disk, segment)?)
+                entry.index_checksum == index_checksum(segment)
             }
-            _ => Ok(true),
+            _ => true,
         }
     }
 
@@ -101,48 +100,51 @@ impl Manifest {
     /// segment has no closed segment, so it is skipped.
     pub(crate) fn rewrite_if_incomplete(&self, disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
         if segments.len() > self.0.len().max(1) {
-            write(disk, dir, segments, LastSegment::Active);
+            write_flushed(disk, dir, segments);
         }
     }
 }
 
 /// Returns a checksum of the index contents whose corruption a log read would not detect: the segment's maximum
 /// timestamp, which retention uses, and its aborted transactions.
-fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageError> {
-    let mut checksum = crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes());
-    let _all = segment.for_each_aborted(disk, 0, |txn| {
-        let fields = [txn.producer_id, txn.first_offset, txn.last_offset, txn.last_stable_offset];
-        checksum = crc32c::crc32c_append(checksum, fields.map(i64::to_be_bytes).as_flattened());
-        ControlFlow::Continue(())
-    })?;
-    Ok(checksum)
+fn index_checksum(segment: &Segment) -> u32 {
+    segment.append_aborted_checksum(crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes()))
 }
 
-fn render(disk: &dyn Disk, segments: &[Arc<Segment>], last: LastSegment) -> Result<String, StorageError> {
+fn render(segments: &[Arc<Segment>], last: LastSegment) -> String {
     let row = |(index, segment): (usize, &Arc<Segment>)| {
         let base = segment.base_offset();
         if last == LastSegment::Active && index + 1 == segments.len() {
-            return Ok(format!("{base} 0 0\n"));
+            return format!("{base} 0 0\n");
         }
-        Ok(format!("{base} {} {}\n", segment.size(), index_checksum(disk, segment)?))
+        format!("{base} {} {}\n", segment.size(), index_checksum(segment))
     };
-    let rows = segments.iter().enumerate().map(row).collect::<Result<String, StorageError>>()?;
-    Ok(format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes())))
+    let rows: String = segments.iter().enumerate().map(row).collect();
+    format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes()))
 }
 
 /// Whether the manifest file lists exactly these segments, and lists the last segment as sealed (no longer growing).
 pub(crate) fn lists_as_sealed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) -> bool {
     let Ok(Some(stored)) = read_file(disk, &dir.join(FILE)) else { return false };
-    render(disk, segments, LastSegment::Sealed).is_ok_and(|text| text.as_bytes() == stored)
+    render(segments, LastSegment::Sealed).as_bytes() == stored
 }
 
 /// Writes the manifest. A failure is ignored, because it only means fewer checks at the next start.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last: LastSegment) {
     let path = dir.join(FILE);
-    let written = render(disk, segments, last)
-        .and_then(|text| write_unflushed(disk, &path, text.as_bytes()).map_err(StorageError::io("write", &path)));
+    let written =
+        write_unflushed(disk, &path, render(segments, last).as_bytes()).map_err(StorageError::io("write", &path));
     if let Err(error) = written {
         debug!(%error, "cannot write the segment manifest");
+    }
+}
+
+/// Like [`write`], but flushes the contents, for when segments may have shrunk. After a power loss, some file systems fill
+/// an unflushed file with freed blocks, such as those of the previous manifest, which would then show a truncation.
+pub(crate) fn write_flushed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
+    let (path, text) = (dir.join(FILE), render(segments, LastSegment::Active));
+    if let Err(error) = replace_without_dir_sync(disk, &path, |out| out.write_all(text.as_bytes())) {
+        debug!(path = %path.display(), %error, "cannot write the segment manifest");
     }
 }
 

@@ -19,6 +19,8 @@ pub struct Damage {
     pub offsets: Range<i64>,
     /// The problem found at the start of the range.
     pub reason: String,
+    /// Whether only evidence outside the segment shows the damage, so that a scrub finds nothing wrong there.
+    pub(crate) has_outside_evidence: bool,
 }
 
 impl Damage {
@@ -50,7 +52,7 @@ impl Segment {
     }
 
     pub(crate) fn clear_damage(&self, resolved: &[Damage]) {
-        lock(&self.damage).retain(|known| !resolved.contains(known));
+        lock(&self.damage).retain(|known| known.has_outside_evidence || !resolved.contains(known));
     }
 
     /// Returns how many times the segment was truncated. A change shows that file positions obtained earlier are

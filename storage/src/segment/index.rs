@@ -5,7 +5,8 @@
 //! because crash recovery rebuilds the active segment's entries from the newest restart point (`restart_point.rs`).
 //! Lookups search the file directly and rely on the page cache.
 
-use std::ops::ControlFlow;
+use std::io::ErrorKind;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -66,7 +67,7 @@ impl<const N: usize> IndexFile<N> {
     pub(crate) fn open(disk: &dyn Disk, path: PathBuf) -> Result<Option<IndexFile<N>>, StorageError> {
         let file = match disk.open(&path, false) {
             Ok(file) => file,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(StorageError::io("open", &path)(error)),
         };
         let length = file.len().map_err(StorageError::io("read", &path))? as usize;
@@ -97,7 +98,7 @@ impl<const N: usize> IndexFile<N> {
         }
         let file = match disk.open(&index.path, false) {
             Ok(file) => file,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(StorageError::io("open", &index.path)(error)),
         };
         let end = u64::from(mark.count) * N as u64;
@@ -297,29 +298,35 @@ impl<const N: usize> IndexFile<N> {
         self.is_on_disk().then(|| self.open_file(disk, false).ok()?.os_file())?
     }
 
-    /// Skips the leading entries that satisfy `is_before`, then calls `visit` with each remaining entry until `visit`
-    /// breaks.
-    pub(crate) fn for_each_from(
+    /// Calls `visit` with each entry until `visit` breaks.
+    pub(crate) fn for_each(
         &self,
         disk: &dyn Disk,
-        is_before: impl Fn(&[u8; N]) -> bool,
         mut visit: impl FnMut(&[u8; N]) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StorageError> {
-        if self.written > 0 {
-            let file = self.open_file(disk, false)?;
-            let (mut slot, _) = self.search_file(&*file, &is_before)?;
-            while slot < self.written {
-                let mut block = vec![[0; N]; (self.written - slot).min(SCAN_BLOCK_BYTES / N)];
-                read_exact(&*file, block.as_flattened_mut(), (slot * N) as u64)
-                    .map_err(StorageError::io("read", &self.path))?;
-                if block.iter().try_for_each(&mut visit).is_break() {
-                    return Ok(ControlFlow::Break(()));
-                }
-                slot += block.len();
+        for slot in (0..self.len()).step_by(SCAN_BLOCK_BYTES / N) {
+            if self.entries(disk, slot..slot + SCAN_BLOCK_BYTES / N)?.iter().try_for_each(&mut visit).is_break() {
+                return Ok(ControlFlow::Break(()));
             }
         }
-        let pending = &self.pending[self.pending.partition_point(&is_before)..];
-        Ok(pending.iter().try_for_each(visit))
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Returns the entries in `slots`, as far as they exist.
+    pub(crate) fn entries(&self, disk: &dyn Disk, slots: Range<usize>) -> Result<Vec<[u8; N]>, StorageError> {
+        let mut entries = vec![[0; N]; slots.end.min(self.written).saturating_sub(slots.start)];
+        if !entries.is_empty() {
+            read_exact(&*self.open_file(disk, false)?, entries.as_flattened_mut(), (slots.start * N) as u64)
+                .map_err(StorageError::io("read", &self.path))?;
+        }
+        let pending = self.pending.iter().take(slots.end.saturating_sub(self.written));
+        entries.extend(pending.skip(slots.start.saturating_sub(self.written)));
+        Ok(entries)
+    }
+
+    /// Fails if the file lacks its last entry.
+    pub(crate) fn check_length(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.entries(disk, self.written.saturating_sub(1)..self.written).map(drop)
     }
 
     /// Returns the number of leading entries that satisfy `is_before`, and the last of them.
@@ -355,7 +362,7 @@ impl<const N: usize> IndexFile<N> {
         match disk.open(&self.path, false) {
             Ok(file) => self.drop_stale_tail(&*file),
             // The file was never created, so there is nothing to truncate.
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             Err(error) => Err(StorageError::io("open", &self.path)(error)),
         }
     }

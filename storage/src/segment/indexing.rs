@@ -112,6 +112,30 @@ impl Segment {
         indexes.offset.finish_rebuild(disk)?;
         indexes.time.finish_rebuild(disk)
     }
+
+    /// Replaces the indexes of a segment that is in use with those that `rebuilt` has in temporary files. The caller
+    /// must prevent changes to the segment, and fsync the directory.
+    pub(crate) fn adopt_indexes(&self, disk: &dyn Disk, rebuilt: &Segment) -> Result<(), StorageError> {
+        {
+            // Lookups open the files by name, so they must wait for the renames.
+            let indexes = &mut *lock(&self.indexes);
+            rebuilt.finish_index_rebuild(disk)?;
+            std::mem::swap(indexes, &mut *lock(&rebuilt.indexes));
+        }
+        let (max_timestamp, offset) = rebuilt.max_timestamp_and_offset();
+        self.offset_of_max_timestamp.store(offset, Ordering::Release);
+        self.max_timestamp.store(max_timestamp, Ordering::Release);
+        // The mapping holds the old offset index open.
+        self.release_mapping();
+        Ok(())
+    }
+
+    /// Removes the temporary files of a rebuild. A failure is ignored, because recovery removes them too.
+    pub(crate) fn discard_index_rebuild(&self, disk: &dyn Disk) {
+        for path in self.index_files() {
+            drop(file_io::remove_file(disk, &IndexFile::<OFFSET_ENTRY_BYTES>::rebuild_path(&path)));
+        }
+    }
 }
 
 /// Whether the last of `count` offset index entries is plausible: its position is within the segment and leaves space

@@ -3,13 +3,16 @@
 mod corrupt_ranges;
 mod file_names;
 mod flush;
+pub(crate) mod header;
 pub(crate) mod index;
+mod index_lookup;
 mod indexing;
 pub(crate) mod intact_batches;
 pub(crate) mod mmap_budget;
 mod read;
 mod restart_point;
 pub(crate) mod scan;
+mod suspicion;
 mod truncation;
 pub(crate) mod txn_index;
 mod zero_copy_range;
@@ -27,9 +30,7 @@ use crate::disk::zero_copy::MappingSlot;
 use crate::disk::{Disk, DiskFile};
 use crate::file_io::{read_exact, remove_file};
 use crate::mutex::lock;
-use index::{
-    IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
-};
+use index::{IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_time_entry, time_entry};
 use txn_index::{AbortedTxn, TxnIndex};
 
 pub use corrupt_ranges::Damage;
@@ -38,6 +39,7 @@ pub(crate) use file_names::{DELETED_SUFFIX, INDEX_SUFFIXES, file_name, parse_fil
 pub(crate) use read::ReadParams;
 pub(crate) use restart_point::RestartPoint;
 pub(crate) use truncation::TruncationPlan;
+pub(crate) use zero_copy_range::BatchRange;
 use zero_copy_range::ReadEnds;
 
 /// The bounds on how much file space is preallocated at a time. The amount grows with the segment; larger amounts are
@@ -63,8 +65,12 @@ pub(crate) struct Segment {
     path: PathBuf,
     /// The size of the file's readable part, in bytes. It holds only whole batches, and grows in `publish`.
     size: AtomicU64,
+    /// An offset above those of all batches, known without reading them. It grows before `size` does.
+    end_offset: AtomicI64,
     /// The position of the last batch.
     last_position: AtomicU64,
+    /// Whether the last batch is known to follow no offset gap, or a restart point has confirmed its offsets.
+    is_last_offset_certain: AtomicBool,
     preallocated_bytes: AtomicU64,
     /// The segment's size at the last successful flush. `last_flush_bytes` is the number of new bytes in that flush.
     synced_size: AtomicU64,
@@ -84,8 +90,8 @@ pub(crate) struct Segment {
     dirty: AtomicBool,
     /// Whether a partial batch may follow the last complete batch, so that the file must still be truncated.
     torn: AtomicBool,
-    /// Whether an index error has been logged, so that it is logged only once.
-    index_error_logged: AtomicBool,
+    /// Whether one of the files looked damaged, and has not been checked since.
+    is_suspect: AtomicBool,
     /// Whether the files are held open for current readers, because a replacement segment is taking over the file
     /// names.
     pinned: AtomicBool,
@@ -118,6 +124,7 @@ struct Indexes {
 /// The properties of a batch that a segment needs for indexing and rolling.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchSummary {
+    pub(crate) base_offset: i64,
     /// The offset of the last record.
     pub(crate) last_offset: i64,
     /// The maximum timestamp.
@@ -131,7 +138,8 @@ impl BatchSummary {
     pub(crate) fn from_batch(batch: &Batch<'_>) -> BatchSummary {
         // An empty batch, which compaction keeps for its producer state, has no timestamp.
         let max_timestamp = if batch.record_count() > 0 { batch.max_timestamp() } else { -1 };
-        BatchSummary { last_offset: batch.last_offset(), max_timestamp, size: batch.size_bytes() }
+        let (base_offset, last_offset) = (batch.base_offset(), batch.last_offset());
+        BatchSummary { base_offset, last_offset, max_timestamp, size: batch.size_bytes() }
     }
 }
 
@@ -190,7 +198,9 @@ impl Segment {
             base_offset,
             path: path(".log"),
             size: AtomicU64::new(size),
+            end_offset: AtomicI64::new(base_offset),
             last_position: AtomicU64::new(NO_BATCH),
+            is_last_offset_certain: AtomicBool::new(false),
             preallocated_bytes: AtomicU64::new(size),
             synced_size: AtomicU64::new(size),
             journaled_size: AtomicU64::new(0),
@@ -203,7 +213,7 @@ impl Segment {
             last_append_ms: AtomicI64::new(now_ms),
             dirty: AtomicBool::new(false),
             torn: AtomicBool::new(false),
-            index_error_logged: AtomicBool::new(false),
+            is_suspect: AtomicBool::new(false),
             pinned: AtomicBool::new(false),
             file: Mutex::new(None),
             indexes: Mutex::new(indexes),
@@ -297,7 +307,7 @@ impl Segment {
 
     /// Whether `offset` fits into an index entry as an offset relative to the base offset.
     pub(crate) fn can_hold(&self, offset: i64) -> bool {
-        offset.checked_sub(self.base_offset).is_some_and(|relative_offset| i32::try_from(relative_offset).is_ok())
+        offset.checked_sub(self.base_offset).is_some_and(|relative| (0..=i64::from(i32::MAX)).contains(&relative))
     }
 
     /// Returns the data file, opening it if necessary.
@@ -391,6 +401,9 @@ impl Segment {
             indexes.bytes_since_entry = 0;
         }
         indexes.bytes_since_entry += summary.size as u64;
+        let is_contiguous = summary.base_offset == self.end_offset.load(Ordering::Acquire);
+        self.is_last_offset_certain.store(is_contiguous, Ordering::Release);
+        self.set_end_offset(summary.last_offset.saturating_add(1));
         self.last_position.store(position, Ordering::Release);
         self.size.store(position + summary.size as u64, Ordering::Release);
     }
@@ -408,7 +421,17 @@ impl Segment {
         offset: i64,
         visit: impl FnMut(AbortedTxn) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StorageError> {
-        lock(&self.indexes).aborted.for_each_from(disk, offset, visit)
+        self.note_damage(lock(&self.indexes).aborted.for_each_from(disk, offset, visit))
+    }
+
+    /// Continues `checksum` over the fields of the aborted transactions, as they were indexed. Reads no file.
+    pub(crate) fn append_aborted_checksum(&self, checksum: u32) -> u32 {
+        lock(&self.indexes).aborted.append_checksum(checksum)
+    }
+
+    /// Whether the segment has abort markers.
+    pub(crate) fn has_aborts(&self) -> bool {
+        lock(&self.indexes).aborted.last_offset().is_some()
     }
 
     /// Whether the segment has no abort marker at or after `offset`. Returns false if checking would block.
@@ -491,22 +514,6 @@ impl Segment {
         let file = self.file(disk)?;
         self.truncate_file_at(&*file, self.size())?;
         file.sync().map_err(StorageError::io("flush", &self.path))
-    }
-
-    /// Returns a position at or before the batch that contains `offset`, assuming that the index is correct.
-    pub(crate) fn position_before(&self, disk: &dyn Disk, offset: i64) -> Result<u64, StorageError> {
-        let Ok(relative_offset) = u32::try_from(offset - self.base_offset) else { return Ok(0) };
-        let entry =
-            lock(&self.indexes).offset.last_where(disk, |entry| parse_offset_entry(entry).0 <= relative_offset)?;
-        let position = entry.map_or(0, |entry| u64::from(parse_offset_entry(&entry).1));
-        Ok(if position < self.size() { position } else { 0 })
-    }
-
-    /// Returns the offset from which to scan for the first record at or after `timestamp`: that of the last time index
-    /// entry with an earlier timestamp, or else the base offset.
-    pub(crate) fn offset_before_time(&self, disk: &dyn Disk, timestamp: i64) -> Result<i64, StorageError> {
-        let entry = lock(&self.indexes).time.last_where(disk, |entry| parse_time_entry(entry).0 < timestamp)?;
-        Ok(entry.map_or(self.base_offset, |entry| self.base_offset + i64::from(parse_time_entry(&entry).1)))
     }
 
     /// Returns the maximum timestamp and the last offset of its batch.

@@ -1,13 +1,12 @@
 //! Reads batches from a segment, using an index lookup followed by a scan.
 
 use std::ops::Range;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use protocol::records::{Batch, BatchError, batches};
-use tracing::warn;
+use protocol::records::{BatchError, batches};
 
 use super::Segment;
+use super::header::OffsetOrder;
 use super::mmap_budget::MapBudget;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
@@ -17,67 +16,97 @@ const LOOK_AHEAD_BYTES: u64 = 64 * 1024;
 
 impl Segment {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
-    /// `max_bytes`, except that `at_least_one` always allows the first batch. Stops before known damage or a CRC
-    /// mismatch.
+    /// `max_bytes`, except that `at_least_one` always allows the first batch. Stops before known damage, a CRC mismatch
+    /// or an impossible base offset.
     pub(crate) fn read(&self, disk: &dyn Disk, budget: &MapBudget, request: ReadParams) -> Result<Bytes, StorageError> {
         let _truncation_guard = self.block_truncation();
         let intact = self.intact_around(request.offset)?;
-        let file = self.file(disk)?;
+        self.note_damage(self.read_within(disk, budget, intact, request))
+    }
+
+    fn read_within(
+        &self,
+        disk: &dyn Disk,
+        budget: &MapBudget,
+        intact: Range<u64>,
+        request: ReadParams,
+    ) -> Result<Bytes, StorageError> {
+        let (file, mut order) = (self.file(disk)?, self.offset_order());
         let indexed = Some(self.position_before(disk, request.offset)?).filter(|position| intact.contains(position));
-        let position = indexed.unwrap_or(intact.start);
-        let (position, bytes) = match self.read_from(&*file, budget, intact.clone(), position, request) {
-            Err(StorageError::Corrupt { reason, .. }) if position > intact.start => {
-                // The index is only an optimization. If it is wrong, scan the batches instead.
-                if !self.index_error_logged.swap(true, Ordering::AcqRel) {
-                    warn!(
-                        segment = %self.path.display(), position, reason,
-                        "index lookup failed; scanning from the start of the segment"
-                    );
-                }
-                self.read_from(&*file, budget, intact.clone(), intact.start, request)
+        let scanned = indexed.unwrap_or(intact.start)..intact.end;
+        let (position, bytes) = self.read_from(&*file, budget, scanned, &mut order, request)?;
+        // The size of the valid batches, and where the last of them starts.
+        let (mut valid_bytes, mut last_start, mut problem) = (0, 0, None);
+        for batch in batches(&bytes).map_while(Result::ok) {
+            problem = match batch.is_crc_valid() {
+                true => order.advance(batch.base_offset(), batch.last_offset()).err(),
+                false => Some("CRC mismatch".to_owned()),
+            };
+            if problem.is_some() {
+                break;
             }
-            other => other,
-        }?;
-        let valid = batches(&bytes).map_while(|batch| batch.ok().filter(Batch::is_crc_valid));
-        let valid_bytes: usize = valid.map(|batch| batch.size_bytes()).sum();
-        if valid_bytes == 0 && !bytes.is_empty() {
-            let reason = "CRC mismatch".to_owned();
-            return Err(StorageError::Corrupt { path: self.path.clone(), position, reason });
+            (last_start, valid_bytes) = (valid_bytes, valid_bytes + batch.size_bytes());
         }
-        Ok(bytes.slice(..valid_bytes))
+        // A last batch that follows a gap needs the next one's confirmation. So does an empty result, because the caller
+        // concludes from it that there are no records below the upper bound.
+        let headers_max = if valid_bytes == 0 { 2 } else { usize::from(order.follows_gap()) };
+        let following = position + valid_bytes as u64..intact.end;
+        if let Some(reason) = self.check_following(&*file, following, order, headers_max)? {
+            (valid_bytes, problem) = (last_start, Some(reason));
+        }
+        match problem.filter(|_| valid_bytes == 0) {
+            Some(reason) => Err(StorageError::Corrupt { path: self.path.clone(), position, reason }),
+            None => Ok(bytes.slice(..valid_bytes)),
+        }
+    }
+
+    /// Checks the offsets of up to `headers_max` batches in `range`, until one follows no gap. Returns what is wrong.
+    fn check_following(
+        &self,
+        file: &dyn DiskFile,
+        mut range: Range<u64>,
+        mut order: OffsetOrder,
+        headers_max: usize,
+    ) -> Result<Option<String>, StorageError> {
+        for _ in 0..headers_max {
+            let Some(header) = self.header_at(file, range.start)?.filter(|_| !range.is_empty()) else { break };
+            if let Err(reason) = order.advance(header.base_offset, header.last_offset) {
+                return Ok(Some(reason));
+            }
+            if !order.follows_gap() {
+                break;
+            }
+            range.start = header.end_position();
+        }
+        Ok(None)
     }
 
     /// Returns the position of the first batch that ends after `offset`, or the segment's size if there is none.
-    pub(crate) fn position_of(&self, disk: &dyn Disk, budget: &MapBudget, offset: i64) -> Result<u64, StorageError> {
+    pub(crate) fn position_of(&self, disk: &dyn Disk, offset: i64) -> Result<u64, StorageError> {
         let _truncation_guard = self.block_truncation();
-        let request = ReadParams { offset, max_bytes: 0, upper_bound: i64::MAX, at_least_one: true };
-        let (file, indexed) = (self.file(disk)?, self.position_before(disk, offset)?);
-        Ok(self.read_from(&*file, budget, 0..self.size(), indexed, request)?.0)
+        Ok(self.header_of(disk, offset)?.map_or(self.size(), |header| header.position))
     }
 
-    /// Scans the undamaged byte range `intact` from `position` on. Returns the position of the requested batches and
-    /// their bytes.
+    /// Scans the undamaged byte range `intact`. Returns the position of the requested batches and their bytes. `order`
+    /// checks the batches before them.
     fn read_from(
         &self,
         file: &dyn DiskFile,
         budget: &MapBudget,
         intact: Range<u64>,
-        position: u64,
+        order: &mut OffsetOrder,
         request: ReadParams,
     ) -> Result<(u64, Bytes), StorageError> {
         let size = intact.end;
         let default_length = LOOK_AHEAD_BYTES.saturating_add(request.max_bytes as u64);
-        let (mut start, mut length, mut needed) = (position, default_length, 0);
+        let (mut start, mut length, mut needed) = (intact.start, default_length, 0);
         while start < size {
             let longest = (size - start).min(length) as usize;
             let (window, is_mapped) =
                 budget.window(file, start, longest, needed).map_err(StorageError::io("read", &self.path))?;
             let damaged = |reason| StorageError::Corrupt { path: self.path.clone(), position: start, reason };
-            if start == position && position > intact.start && !starts_at_or_before(&window, request.offset) {
-                return Err(damaged("the index does not point to the start of a batch".to_owned()));
-            }
             let at_end = start + window.len() as u64 == size;
-            match select_batches(&window, request) {
+            match select_batches(&window, order, request) {
                 BatchSelection::Range(range) => {
                     if is_mapped {
                         self.record_mapped(start + range.end as u64);
@@ -107,18 +136,6 @@ impl Segment {
     }
 }
 
-/// Whether `window`, the bytes read from the file, starts with a batch whose base offset is at most `offset`.
-fn starts_at_or_before(window: &[u8], offset: i64) -> bool {
-    match batches(window).next() {
-        Some(Ok(batch)) => batch.base_offset() <= offset,
-        // The batch was read only in part, but its base offset is still readable.
-        Some(Err(BatchError::Truncated { .. })) => {
-            window.first_chunk().is_some_and(|base| i64::from_be_bytes(*base) <= offset)
-        }
-        _ => false,
-    }
-}
-
 /// The parameters of a read.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReadParams {
@@ -143,7 +160,7 @@ enum BatchSelection {
     Damaged(String),
 }
 
-fn select_batches(window: &[u8], request: ReadParams) -> BatchSelection {
+fn select_batches(window: &[u8], order: &mut OffsetOrder, request: ReadParams) -> BatchSelection {
     let (mut start, mut end) = (0, 0);
     let mut found = false;
     for batch in batches(window) {
@@ -160,6 +177,9 @@ fn select_batches(window: &[u8], request: ReadParams) -> BatchSelection {
             Err(error) => return BatchSelection::Damaged(error.to_string()),
         };
         if !found && batch.last_offset() < request.offset {
+            if let Err(reason) = order.advance(batch.base_offset(), batch.last_offset()) {
+                return BatchSelection::Damaged(reason);
+            }
             start += batch.size_bytes();
             end = start;
             continue;

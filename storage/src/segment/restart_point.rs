@@ -31,6 +31,8 @@ pub(crate) struct RestartPoint {
     pub(crate) offset_index: IndexMark<OFFSET_ENTRY_BYTES>,
     pub(crate) time_index: IndexMark<TIME_ENTRY_BYTES>,
     pub(crate) txn_index: IndexMark<TXN_ENTRY_BYTES>,
+    /// The checksum of the transaction index, if that has entries. Earlier releases neither write nor read it.
+    pub(crate) txn_checksum: Option<u32>,
 }
 
 impl RestartPoint {
@@ -50,10 +52,11 @@ impl RestartPoint {
         to.extend_from_slice(&self.time_index.last);
         to.extend_from_slice(&self.txn_index.count.to_be_bytes());
         to.extend_from_slice(&self.txn_index.last);
+        to.extend(self.txn_checksum.into_iter().flat_map(u32::to_be_bytes));
     }
 
     pub(crate) fn read(from: &[u8]) -> Option<RestartPoint> {
-        let from: &[u8; RestartPoint::BYTES] = from.first_chunk()?;
+        let (from, rest) = from.split_first_chunk::<{ RestartPoint::BYTES }>()?;
         let long = |at: usize| from[at..at + 8].try_into().map(i64::from_be_bytes).ok();
         let size = |at: usize| u64::try_from(long(at)?).ok();
         let count = |at: usize| from[at..at + 4].try_into().map(u32::from_be_bytes).ok();
@@ -68,6 +71,7 @@ impl RestartPoint {
             offset_index: IndexMark { count: count(56)?, last: from[60..68].try_into().ok()? },
             time_index: IndexMark { count: count(68)?, last: from[72..84].try_into().ok()? },
             txn_index: IndexMark { count: count(84)?, last: from[88..122].try_into().ok()? },
+            txn_checksum: rest.first_chunk().map(|checksum| u32::from_be_bytes(*checksum)),
         })
     }
 }
@@ -92,6 +96,7 @@ impl Segment {
             offset_index: indexes.offset.mark(),
             time_index: indexes.time.mark(),
             txn_index: indexes.aborted.mark(),
+            txn_checksum: indexes.aborted.last_offset().map(|_| indexes.aborted.checksum()),
         })
     }
 
@@ -113,6 +118,7 @@ impl Segment {
             next > before && next_value > before_value
         })?;
         let aborted = TxnIndex::open_to_mark(disk, indexes.aborted.path().to_owned(), &point.txn_index)?;
+        let aborted = aborted.filter(|index| point.txn_checksum.is_none_or(|checksum| checksum == index.checksum()));
         let (Some(offset), Some(time), Some(aborted)) = (offset, time, aborted) else { return Ok(false) };
         let mut end = None;
         let file = self.file(disk)?;
@@ -125,6 +131,8 @@ impl Segment {
         }
         (indexes.offset, indexes.time, indexes.aborted) = (offset, time, aborted);
         indexes.bytes_since_entry = point.bytes_since_entry;
+        self.set_end_offset(point.offset);
+        self.is_last_offset_certain.store(true, Ordering::Release);
         self.size.store(point.position, Ordering::Release);
         self.preallocated_bytes.store(point.position, Ordering::Release);
         self.last_position.store(point.last_position, Ordering::Release);
@@ -151,10 +159,13 @@ mod tests {
             offset_index: IndexMark { count: 2, last: [7; 8] },
             time_index: IndexMark { count: 0, last: [0; 12] },
             txn_index: IndexMark { count: 3, last: [9; 34] },
+            txn_checksum: Some(11),
         };
         let mut bytes = Vec::new();
         point.write(&mut bytes);
         assert_eq!(RestartPoint::read(&bytes), Some(point));
-        assert_eq!(RestartPoint::read(&bytes[1..]), None);
+        let released = &bytes[..RestartPoint::BYTES];
+        assert_eq!(RestartPoint::read(released), Some(RestartPoint { txn_checksum: None, ..point }));
+        assert_eq!(RestartPoint::read(&released[1..]), None);
     }
 }

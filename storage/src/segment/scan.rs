@@ -1,9 +1,11 @@
 //! Scans the batches of a segment file in bounded memory.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use protocol::records::{Batch, BatchError, HEADER_LEN, LOG_OVERHEAD};
 
+use super::Segment;
 use crate::StorageError;
 use crate::disk::DiskFile;
 use crate::file_io::read_exact;
@@ -56,6 +58,28 @@ pub(crate) fn scan(
         }
     }
     Ok(ScanEnd { position, invalid: None })
+}
+
+impl Segment {
+    /// Like [`scan`] from `position` to the end of this segment's `file`, but also stops at an impossible base offset.
+    /// Damage makes the segment suspect.
+    pub(crate) fn scan_verified(
+        &self,
+        file: &dyn DiskFile,
+        position: u64,
+        mut visit: impl FnMut(&Batch<'_>) -> ControlFlow<()>,
+    ) -> Result<(), StorageError> {
+        let (range, mut order, mut is_stopped) = (position..self.size(), self.offset_order(), false);
+        let scanned = scan(file, &self.path, range, true, |batch, _| {
+            order.advance(batch.base_offset(), batch.last_offset())?;
+            is_stopped = visit(batch).is_break();
+            if is_stopped { Err(String::new()) } else { Ok(()) }
+        });
+        self.note_damage(scanned.and_then(|ScanEnd { position, invalid }| match invalid {
+            Some(reason) if !is_stopped => Err(StorageError::Corrupt { path: self.path.clone(), position, reason }),
+            _ => Ok(()),
+        }))
+    }
 }
 
 /// Visits the whole batches in `block`. Returns their total size, and the reason if an invalid batch follows.

@@ -13,7 +13,7 @@ use std::sync::{PoisonError, RwLockReadGuard};
 
 use super::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
 use super::scan::scan;
-use super::txn_index::TXN_ENTRY_BYTES;
+use super::txn_index::TxnPrefix;
 use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, with_suffix};
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
@@ -38,7 +38,7 @@ pub(crate) struct TruncationPlan {
     bytes_since_entry: u64,
     offset_index: IndexPrefix<OFFSET_ENTRY_BYTES>,
     time_index: IndexPrefix<TIME_ENTRY_BYTES>,
-    txn_index: IndexPrefix<TXN_ENTRY_BYTES>,
+    txn_index: TxnPrefix,
 }
 
 impl Segment {
@@ -65,11 +65,11 @@ impl Segment {
             let indexes = lock(&self.indexes);
             let is_before = |relative: u32| self.base_offset + i64::from(relative) < offset;
             (
-                indexes.offset.count_where(disk, |entry| is_before(parse_offset_entry(entry).0))?,
+                self.note_damage(indexes.offset.count_where(disk, |entry| is_before(parse_offset_entry(entry).0)))?,
                 // Keep the time index entries of retained batches. Each one describes only the records up to its
                 // offset, so dropping later batches does not invalidate it.
-                indexes.time.count_where(disk, |entry| is_before(parse_time_entry(entry).1))?,
-                indexes.aborted.count_below(disk, offset)?,
+                self.note_damage(indexes.time.count_where(disk, |entry| is_before(parse_time_entry(entry).1)))?,
+                self.note_damage(indexes.aborted.prefix_below(disk, offset))?,
             )
         };
         let from = offset_index.1.map_or(0, |entry| u64::from(parse_offset_entry(&entry).1));
@@ -84,14 +84,15 @@ impl Segment {
             time_index,
             txn_index,
         };
-        match self.extend_plan(disk, offset, plan) {
+        let plan = match self.extend_plan(disk, offset, plan) {
             // The index is wrong. It is only an optimization, so drop its entries and scan from the start.
             Err(StorageError::Corrupt { .. }) if from > 0 => {
                 let plan = TruncationPlan { position: 0, offset_index: (0, None), time_index: (0, None), ..plan };
                 self.extend_plan(disk, offset, plan)
             }
             other => other,
-        }
+        };
+        self.note_damage(plan)
     }
 
     /// Scans the batches from `plan.position` on, and adds those that end before `offset` to the part that `plan`
@@ -140,7 +141,7 @@ impl Segment {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.truncate_in_memory(plan.offset_index.0, plan.offset_index.1);
         indexes.time.truncate_in_memory(plan.time_index.0, plan.time_index.1);
-        indexes.aborted.truncate_in_memory(plan.txn_index.0, plan.txn_index.1);
+        indexes.aborted.truncate_in_memory(&plan.txn_index);
         indexes.bytes_since_entry = plan.bytes_since_entry;
         lock(&self.read_ends).clear();
         self.record_truncation(plan.position);
@@ -151,6 +152,7 @@ impl Segment {
         self.max_timestamp.store(plan.max_timestamp, Ordering::Release);
         self.offset_of_max_timestamp.store(plan.offset_of_max_timestamp, Ordering::Release);
         self.size.store(plan.position, Ordering::Release);
+        self.set_end_offset(plan.end_offset);
     }
 
     /// Durably truncates the files to match the in-memory state.

@@ -2,6 +2,10 @@
 //!
 //! An entry belongs to the segment that contains the marker. Like the other indexes, this index is derived from the
 //! log, and is written, completed and rebuilt with them. A segment without aborted transactions has no such file.
+//!
+//! The format has no checksum, and a wrong entry exposes aborted records or hides committed ones. So checksums of the
+//! entries are kept in memory, and each lookup verifies what it reads. The segment manifest and the restart points
+//! carry them across a restart.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -14,6 +18,8 @@ use crate::file_io::remove_file;
 /// Bytes of an entry: version, producer id, first offset, last offset, last stable offset.
 pub(crate) const TXN_ENTRY_BYTES: usize = 34;
 const VERSION: [u8; 2] = [0, 0];
+/// The number of entries that are read and verified together: about a page.
+const BLOCK_ENTRIES: usize = 120;
 
 /// An aborted transaction, in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,10 +70,40 @@ fn is_plausible(entry: &[u8; TXN_ENTRY_BYTES]) -> bool {
     entry[..2] == VERSION && AbortedTxn::parse(entry).is_plausible()
 }
 
+/// Continues `checksum` over an entry's fields.
+fn add_to_checksum(checksum: u32, entry: &[u8; TXN_ENTRY_BYTES]) -> u32 {
+    crc32c::crc32c_append(checksum, &entry[VERSION.len()..])
+}
+
+/// What is kept in memory of up to `BLOCK_ENTRIES` entries.
+#[derive(Clone, Copy, Debug)]
+struct Block {
+    /// The offset of the last entry's marker.
+    last_offset: i64,
+    /// The checksum of the index from its first entry to the end of this block.
+    checksum: u32,
+}
+
+/// Adds the entry in `slot`, the last one, to `blocks`.
+fn add_to_blocks(blocks: &mut Vec<Block>, slot: usize, entry: &[u8; TXN_ENTRY_BYTES]) {
+    let checksum = add_to_checksum(blocks.last().map_or(0, |block| block.checksum), entry);
+    blocks.truncate(slot / BLOCK_ENTRIES);
+    blocks.push(Block { last_offset: last_offset(entry), checksum });
+}
+
+/// The entries that a truncation keeps.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TxnPrefix {
+    count: usize,
+    last: Option<[u8; TXN_ENTRY_BYTES]>,
+    checksum: u32,
+}
+
 /// The index of one segment's aborted transactions.
 #[derive(Debug)]
 pub(crate) struct TxnIndex {
     file: IndexFile<TXN_ENTRY_BYTES>,
+    blocks: Vec<Block>,
     /// Whether the directory is known to have been fsynced since the file was created, so that the file survives a
     /// power failure.
     is_name_durable: bool,
@@ -76,7 +112,7 @@ pub(crate) struct TxnIndex {
 impl TxnIndex {
     /// Creates an empty index without a file.
     pub(crate) fn create(path: PathBuf) -> TxnIndex {
-        TxnIndex { file: IndexFile::create(path), is_name_durable: false }
+        TxnIndex { file: IndexFile::create(path), blocks: Vec::new(), is_name_durable: false }
     }
 
     /// Returns the offset of the last marker.
@@ -94,33 +130,66 @@ impl TxnIndex {
             return Ok(Some(TxnIndex::create(path)));
         }
         let Some(file) = IndexFile::open(disk, path)? else { return Ok(None) };
-        let mut previous_offset = offsets.start - 1;
-        let found = file.for_each_from(
-            disk,
-            |_| false,
-            |entry| {
-                let is_valid = is_plausible(entry) && (previous_offset + 1..offsets.end).contains(&last_offset(entry));
-                previous_offset = last_offset(entry);
-                if is_valid { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-            },
-        )?;
-        Ok(found.is_continue().then_some(TxnIndex { file, is_name_durable: true }))
+        Ok(TxnIndex::load(disk, file, offsets)?.map(|index| TxnIndex { is_name_durable: true, ..index }))
     }
 
     /// Opens the index as it was at `mark` (an earlier entry count and last entry), if the file still has those
-    /// entries.
+    /// entries. The previous process may have been killed before it fsynced the directory.
     pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,
         mark: &IndexMark<TXN_ENTRY_BYTES>,
     ) -> Result<Option<TxnIndex>, StorageError> {
-        let is_ordered = |before: &[u8; TXN_ENTRY_BYTES], next: &[u8; TXN_ENTRY_BYTES]| {
-            is_plausible(next) && last_offset(before) < last_offset(next)
-        };
-        let file = IndexFile::open_to_mark(disk, path, mark, is_ordered)?;
-        // Set `is_name_durable` to false, because the previous process may have been killed before it fsynced the
-        // directory.
-        Ok(file.map(|file| TxnIndex { file, is_name_durable: false }))
+        let Some(file) = IndexFile::open_to_mark(disk, path, mark, |_, _| true)? else { return Ok(None) };
+        TxnIndex::load(disk, file, 0..i64::MAX)
+    }
+
+    /// Reads all entries. Returns `None` unless they are plausible, and their markers ascend within `offsets`.
+    fn load(
+        disk: &dyn Disk,
+        file: IndexFile<TXN_ENTRY_BYTES>,
+        mut offsets: std::ops::Range<i64>,
+    ) -> Result<Option<TxnIndex>, StorageError> {
+        let (mut blocks, mut slot) = (Vec::new(), 0);
+        let found = file.for_each(disk, |entry| {
+            if !offsets.contains(&last_offset(entry)) || !is_plausible(entry) {
+                return ControlFlow::Break(());
+            }
+            add_to_blocks(&mut blocks, slot, entry);
+            (offsets.start, slot) = (last_offset(entry) + 1, slot + 1);
+            ControlFlow::Continue(())
+        })?;
+        Ok(found.is_continue().then_some(TxnIndex { file, blocks, is_name_durable: false }))
+    }
+
+    /// Returns the checksum of all entries' fields.
+    pub(crate) fn checksum(&self) -> u32 {
+        self.checksum_before(self.blocks.len())
+    }
+
+    /// Continues `checksum` over all entries' fields.
+    pub(crate) fn append_checksum(&self, checksum: u32) -> u32 {
+        crc32c::crc32c_combine(checksum, self.checksum(), self.file.len() * (TXN_ENTRY_BYTES - VERSION.len()))
+    }
+
+    fn checksum_before(&self, block: usize) -> u32 {
+        block.checked_sub(1).map_or(0, |previous| self.blocks[previous].checksum)
+    }
+
+    /// Reads and verifies the entries of a block.
+    fn read_block(&self, disk: &dyn Disk, block: usize) -> Result<Vec<[u8; TXN_ENTRY_BYTES]>, StorageError> {
+        let first = block * BLOCK_ENTRIES;
+        let entries = self.file.entries(disk, first..first + BLOCK_ENTRIES)?;
+        if entries.iter().fold(self.checksum_before(block), add_to_checksum) == self.blocks[block].checksum {
+            return Ok(entries);
+        }
+        let (path, position) = (self.path().to_owned(), (first * TXN_ENTRY_BYTES) as u64);
+        Err(StorageError::Corrupt { path, position, reason: "checksum mismatch".to_owned() })
+    }
+
+    /// Fails if the file no longer has the entries that were indexed.
+    pub(crate) fn verify(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        (0..self.blocks.len()).try_for_each(|block| self.read_block(disk, block).map(drop))
     }
 
     /// Returns the current entry count and last entry.
@@ -130,7 +199,9 @@ impl TxnIndex {
 
     /// Appends a transaction. Its marker must come after all indexed markers.
     pub(crate) fn push(&mut self, disk: &dyn Disk, txn: &AbortedTxn) {
-        self.file.push(disk, txn.encode());
+        let entry = txn.encode();
+        add_to_blocks(&mut self.blocks, self.file.len(), &entry);
+        self.file.push(disk, entry);
     }
 
     /// Calls `visit`, in marker order, with the transactions whose markers are at or after `offset`, until `visit`
@@ -141,7 +212,14 @@ impl TxnIndex {
         offset: i64,
         mut visit: impl FnMut(AbortedTxn) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StorageError> {
-        self.file.for_each_from(disk, |entry| last_offset(entry) < offset, |entry| visit(AbortedTxn::parse(entry)))
+        for block in self.blocks.partition_point(|block| block.last_offset < offset)..self.blocks.len() {
+            let entries = self.read_block(disk, block)?;
+            let mut wanted = entries.iter().map(AbortedTxn::parse).filter(|txn| txn.last_offset >= offset);
+            if wanted.try_for_each(&mut visit).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Writes the buffered entries.
@@ -208,18 +286,34 @@ impl TxnIndex {
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
     }
 
-    /// Returns the number of transactions with a marker before `offset`, and the last of them.
-    pub(crate) fn count_below(
-        &self,
-        disk: &dyn Disk,
-        offset: i64,
-    ) -> Result<(usize, Option<[u8; TXN_ENTRY_BYTES]>), StorageError> {
-        self.file.count_where(disk, |entry| last_offset(entry) < offset)
+    /// Returns the transactions with a marker before `offset`.
+    pub(crate) fn prefix_below(&self, disk: &dyn Disk, offset: i64) -> Result<TxnPrefix, StorageError> {
+        if self.last_offset().is_none_or(|last| last < offset) {
+            return Ok(TxnPrefix {
+                count: self.file.len(),
+                last: self.file.last().copied(),
+                checksum: self.checksum(),
+            });
+        }
+        // Start one block early, because the last entry to keep may end it.
+        let first = self.blocks.partition_point(|block| block.last_offset < offset).saturating_sub(1);
+        let mut prefix = TxnPrefix { count: first * BLOCK_ENTRIES, last: None, checksum: self.checksum_before(first) };
+        for block in first..self.blocks.len().min(first + 2) {
+            for entry in self.read_block(disk, block)?.iter().take_while(|entry| last_offset(entry) < offset) {
+                let checksum = add_to_checksum(prefix.checksum, entry);
+                prefix = TxnPrefix { count: prefix.count + 1, last: Some(*entry), checksum };
+            }
+        }
+        Ok(prefix)
     }
 
-    /// Keeps only the first `count` entries. See [`IndexFile::truncate_in_memory`].
-    pub(crate) fn truncate_in_memory(&mut self, count: usize, last: Option<[u8; TXN_ENTRY_BYTES]>) {
-        self.file.truncate_in_memory(count, last);
+    /// Keeps only `prefix`. See [`IndexFile::truncate_in_memory`].
+    pub(crate) fn truncate_in_memory(&mut self, prefix: &TxnPrefix) {
+        self.file.truncate_in_memory(prefix.count, prefix.last);
+        self.blocks.truncate(prefix.count.div_ceil(BLOCK_ENTRIES));
+        if let (Some(block), Some(last)) = (self.blocks.last_mut(), &prefix.last) {
+            *block = Block { last_offset: last_offset(last), checksum: prefix.checksum };
+        }
     }
 
     /// Durably truncates the file to the number of entries that the in-memory index has.
@@ -291,6 +385,21 @@ mod tests {
         let mut expected = vec![0; 2];
         (1..5i64).for_each(|field| expected.extend_from_slice(&field.to_be_bytes()));
         assert_eq!(entry[..], expected);
+    }
+
+    #[test]
+    fn checksums_follow_truncation_and_equal_those_of_the_fields() {
+        let dir = tempfile::tempdir().unwrap();
+        for kept in [0, 1, 119, 120, 121, 240, 299, 300] {
+            let mut index = TxnIndex::create(dir.path().join(format!("{kept}.txnindex")));
+            (0..300).for_each(|number| index.push(&OsDisk, &txn(number)));
+            index.truncate_in_memory(&index.prefix_below(&OsDisk, kept * 10).unwrap());
+            index.truncate_file(&OsDisk).unwrap();
+            (kept..400).for_each(|number| index.push(&OsDisk, &txn(number)));
+            index.verify(&OsDisk).unwrap();
+            let expected = (0..400).fold(7, |checksum, number| add_to_checksum(checksum, &txn(number).encode()));
+            assert_eq!(index.append_checksum(7), expected, "{kept} entries kept");
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! The offset index gives one position shortly before the start of the range, and another shortly before its end.
 //! Reading a few batch headers from each position finds the exact bounds. Unusual cases fall back to [`Segment::read`],
-//! which inspects every batch.
+//! which inspects every batch. They include any header whose offsets are impossible.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,8 +10,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use protocol::records::{Batch, HEADER_LEN};
+use protocol::records::HEADER_LEN;
 
+use super::header::{BatchHeader, OffsetOrder};
 use super::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
 use super::{ReadParams, Segment};
 use crate::StorageError;
@@ -58,15 +59,22 @@ impl ReadEnds {
     }
 }
 
-/// A batch's position, size and offsets.
-struct BatchLocation {
-    position: u64,
-    size_bytes: u64,
-    base_offset: i64,
-    last_offset: i64,
+/// The batches of a zero-copy read.
+pub(crate) struct BatchRange {
+    /// Empty if the first batch exceeds the size limit.
+    pub(crate) bytes: Range<u64>,
+    /// The offset at which the next read starts.
+    pub(crate) next_offset: i64,
+    pub(crate) first: BatchHeader,
 }
 
-impl BatchLocation {
+impl BatchRange {
+    fn empty(first: BatchHeader, request: ReadParams) -> BatchRange {
+        BatchRange { bytes: first.position..first.position, next_offset: request.offset, first }
+    }
+}
+
+impl BatchHeader {
     /// Whether `request` returns nothing when it starts at this batch, because the batch exceeds the request's size
     /// limit.
     fn exceeds_limit(&self, request: ReadParams) -> bool {
@@ -85,37 +93,35 @@ impl Segment {
         self.send_mapping.try_get(self.size())
     }
 
-    /// Returns the file range of the batches that [`Segment::read`] would return, and the offset after them. The range
-    /// is empty if the first batch exceeds the size limit. Returns `None` if a full read is needed.
+    /// Returns the batches that [`Segment::read`] would return, or `None` if a full read is needed.
     pub(crate) fn locate(
         &self,
         disk: &dyn Disk,
         mapping: &SendMapping,
         request: ReadParams,
-    ) -> Result<Option<(Range<u64>, i64)>, StorageError> {
+    ) -> Result<Option<BatchRange>, StorageError> {
         mapping.cache_index_file(|| lock(&self.indexes).offset.os_file(disk));
         let read = |block: &mut [u8], position| read_exact(mapping.disk_file(), block, position);
         let mut headers = HeaderReader::new(&read, &self.path, self.size());
         let Some(first) = self.find_first_batch(disk, &mut headers, request.offset)? else { return Ok(None) };
         if first.exceeds_limit(request) {
-            return Ok(Some((first.position..first.position, request.offset)));
+            return Ok(Some(BatchRange::empty(first, request)));
         }
         if first.base_offset >= request.upper_bound || first.size_bytes > request.max_bytes as u64 {
             return Ok(None);
         }
         let limit = first.position.saturating_add(request.max_bytes as u64).min(headers.size);
-        let entry =
-            lock(&self.indexes).offset.last_where(disk, self.index_entry_predicate(limit, request.upper_bound))?;
-        let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound)? else {
+        let entry = self.last_offset_entry(disk, self.index_entry_predicate(limit, request.upper_bound))?;
+        let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, limit, request)? else {
             return Ok(None);
         };
         lock(&self.read_ends).record(next_offset, end);
-        Ok(Some((first.position..end, next_offset)))
+        Ok(Some(BatchRange { bytes: first.position..end, next_offset, first }))
     }
 
     /// A non-blocking `locate` for a reader that starts at the segment's beginning or continues a recent read. Returns
     /// `None` if the data is not all in the page cache, a lock is contended, or the case is unusual.
-    pub(crate) fn try_locate(&self, mapping: &SendMapping, request: ReadParams) -> Option<(Range<u64>, i64)> {
+    pub(crate) fn try_locate(&self, mapping: &SendMapping, request: ReadParams) -> Option<BatchRange> {
         let start = match request.offset - self.base_offset {
             0 => 0,
             _ => self.read_ends.try_lock().ok()?.position_for(request.offset)?,
@@ -130,9 +136,9 @@ impl Segment {
         let read = |block: &mut [u8], position| mapping.read_nowait(block, position);
         let mut headers = HeaderReader::new(&read, &self.path, self.size());
         let first = headers.header_at(start).ok()??;
-        let is_wanted = first.last_offset >= request.offset && first.base_offset < request.upper_bound;
+        let is_wanted = (request.offset..request.upper_bound).contains(&first.base_offset);
         if is_wanted && first.exceeds_limit(request) {
-            return Some((start..start, request.offset));
+            return Some(BatchRange::empty(first, request));
         }
         if !is_wanted || start + first.size_bytes > limit {
             return None;
@@ -141,9 +147,9 @@ impl Segment {
             (limit as f64 / headers.size as f64, self.index_entry_predicate(limit, request.upper_bound));
         let read_index = |block: &mut [u8], position| mapping.read_index_nowait(block, position);
         let entry = self.indexes.try_lock().ok()?.offset.last_where_near(fraction, read_index, is_before)?;
-        let (end, next_offset) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound).ok()??;
+        let (end, next_offset) = self.find_end(&mut headers, &first, entry, limit, request).ok()??;
         self.read_ends.try_lock().ok()?.record(next_offset, end);
-        Some((start..end, next_offset))
+        Some(BatchRange { bytes: start..end, next_offset, first })
     }
 
     /// Returns the header of the batch that contains `offset`, or of the first batch after it.
@@ -152,36 +158,48 @@ impl Segment {
         disk: &dyn Disk,
         headers: &mut HeaderReader<'_>,
         offset: i64,
-    ) -> Result<Option<BatchLocation>, StorageError> {
+    ) -> Result<Option<BatchHeader>, StorageError> {
         let known = lock(&self.read_ends).position_for(offset);
-        let start = match known {
-            Some(position) => position,
-            None => self.position_before(disk, offset)?,
-        };
-        let mut position = start;
+        if let Some(position) = known {
+            return Ok(headers.header_at(position)?.filter(|header| header.base_offset >= offset));
+        }
+        let (mut entry, mut order) = (self.offset_entry_before(disk, offset)?, self.offset_order());
+        let mut position = entry.map_or(0, |(_, position)| position);
         while let Some(header) = headers.header_at(position)? {
-            if position == start && start > 0 && known.is_none() && header.base_offset > offset {
+            let is_entry_wrong = entry.take().is_some_and(|(last_offset, _)| header.last_offset != last_offset);
+            if is_entry_wrong || order.advance(header.base_offset, header.last_offset).is_err() {
                 return Ok(None);
             }
             if header.last_offset >= offset {
                 return Ok(Some(header));
             }
-            position += header.size_bytes;
+            position = header.end_position();
         }
         Ok(None)
     }
 
-    /// Starting at `first`, finds the last batch that ends within position `limit` and starts below offset `upper_bound`.
-    /// Returns its end position and next offset. `entry` is an index entry shortly before that batch.
+    /// Starting at `first`, finds the last batch that ends within position `limit` and starts below the request's upper
+    /// bound. Returns its end position and next offset. `entry` is an index entry shortly before that batch.
     fn find_end(
         &self,
         headers: &mut HeaderReader<'_>,
-        first: &BatchLocation,
+        first: &BatchHeader,
         entry: Option<[u8; OFFSET_ENTRY_BYTES]>,
         limit: u64,
-        upper_bound: i64,
+        request: ReadParams,
     ) -> Result<Option<(u64, i64)>, StorageError> {
-        let (mut end, mut next_offset) = (first.position + first.size_bytes, first.last_offset + 1);
+        let mut order = self.offset_order();
+        if order.advance(first.base_offset, first.last_offset).is_err() {
+            return Ok(None);
+        }
+        let (mut end, mut next_offset) = (first.end_position(), first.last_offset + 1);
+        // If the first batch follows a gap, only the second one can confirm its base offset.
+        if first.base_offset > request.offset
+            && end < headers.size
+            && headers.header_at(end)?.is_none_or(|second| second.base_offset < next_offset)
+        {
+            return Ok(None);
+        }
         if let Some((relative, position)) = entry.as_ref().map(parse_offset_entry)
             && u64::from(position) > first.position
         {
@@ -193,7 +211,7 @@ impl Segment {
                 _ => return Ok(None),
             }
         }
-        headers.advance(end, next_offset, limit, upper_bound)
+        headers.advance((end, next_offset), order, limit, request.upper_bound)
     }
 
     /// Returns a predicate for index entries whose batch starts at or before position `limit` and ends below offset
@@ -241,14 +259,17 @@ impl<'a> HeaderReader<'a> {
     /// offset `upper_bound`. Returns `None` on an invalid batch or after too many headers.
     fn advance(
         &mut self,
-        mut end: u64,
-        mut next_offset: i64,
+        (mut end, mut next_offset): (u64, i64),
+        mut order: OffsetOrder,
         limit: u64,
         upper_bound: i64,
     ) -> Result<Option<(u64, i64)>, StorageError> {
         while end < self.size {
             let Some(header) = self.header_at(end)? else { return Ok(None) };
-            let next = end + header.size_bytes;
+            if order.advance(header.base_offset, header.last_offset).is_err() {
+                return Ok(None);
+            }
+            let next = header.end_position();
             if next > limit || header.base_offset >= upper_bound {
                 break;
             }
@@ -259,7 +280,7 @@ impl<'a> HeaderReader<'a> {
 
     /// Returns the header of the batch at `position`, or `None` if no whole batch starts there or `HEADERS_MAX` headers
     /// were already inspected.
-    fn header_at(&mut self, position: u64) -> Result<Option<BatchLocation>, StorageError> {
+    fn header_at(&mut self, position: u64) -> Result<Option<BatchHeader>, StorageError> {
         let end = position.saturating_add(HEADER_LEN as u64);
         if end > self.size || self.headers_remaining == 0 {
             return Ok(None);
@@ -273,14 +294,11 @@ impl<'a> HeaderReader<'a> {
             self.block_range = position..position + length;
         }
         let offset_in_block = (position - self.block_range.start) as usize;
-        let Ok((batch, size_bytes)) = Batch::parse_header(&self.block[offset_in_block..offset_in_block + HEADER_LEN])
+        let Some(header) = BatchHeader::parse(&self.block[offset_in_block..offset_in_block + HEADER_LEN], position)
         else {
             return Ok(None);
         };
-        let size_bytes = size_bytes as u64;
-        self.last_bytes = size_bytes;
-        let header =
-            BatchLocation { position, size_bytes, base_offset: batch.base_offset(), last_offset: batch.last_offset() };
-        Ok((position + size_bytes <= self.size).then_some(header))
+        self.last_bytes = header.size_bytes;
+        Ok((header.end_position() <= self.size).then_some(header))
     }
 }

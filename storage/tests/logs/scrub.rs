@@ -31,11 +31,11 @@ fn scrub_while(log: &PartitionLog, between_reads: impl FnMut()) -> Vec<Damage> {
     found
 }
 
-fn scrub(log: &PartitionLog) -> Vec<Damage> {
+pub(crate) fn scrub(log: &PartitionLog) -> Vec<Damage> {
     scrub_while(log, || ())
 }
 
-fn flip_bit(path: &Path, position: u64, bit: u8) {
+pub(crate) fn flip_bit(path: &Path, position: u64, bit: u8) {
     let (file, mut byte) = (OpenOptions::new().read(true).write(true).open(path).unwrap(), [0]);
     file.read_exact_at(&mut byte, position).unwrap();
     file.write_all_at(&[byte[0] ^ 1 << bit], position).unwrap();

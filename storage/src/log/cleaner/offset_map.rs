@@ -16,9 +16,8 @@ use super::transactions::CleanerTransactions;
 use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::segment::Segment;
-use crate::segment::scan::scan;
 use crate::spill::{DecompressError, decompress};
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 const SLOT_BYTES: usize = 24;
@@ -126,14 +125,14 @@ impl PartitionLog {
             let opened = transactions
                 .load_aborted(self, segment.base_offset().max(range.start), pair[1].base_offset())
                 .and_then(|()| segment.position_before(disk, range.start))
-                .and_then(|from| Ok((segment.file(disk)?, from)));
+                .and_then(|from| Ok((segment.note_damage(segment.file(disk))?, from)));
             let (file, from) = match opened {
                 // Retention has deleted the segment.
                 Err(_) if self.is_segment_deleted(segment) => continue,
                 opened => opened?,
             };
             let mut stop = None;
-            let scan_end = scan(&*file, segment.path(), from..segment.size(), true, |batch, _| {
+            segment.scan_verified(&*file, from, |batch| {
                 stop = if batch.base_offset() >= range.end {
                     Some(StopReason::Full(range.end))
                 } else if !throttle.throttle(batch.size_bytes() as u64) {
@@ -143,17 +142,13 @@ impl PartitionLog {
                 } else {
                     add_batch(map, batch, range, self)
                 };
-                stop.as_ref().map_or(Ok(()), |_| Err(String::new()))
+                if stop.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
-            match (stop, scan_end.invalid) {
-                (None, None) => {}
-                (None, Some(reason)) => {
-                    let path = segment.path().to_owned();
-                    return Err(StorageError::Corrupt { path, position: scan_end.position, reason });
-                }
-                (Some(StopReason::Cancelled), _) => return Ok(None),
-                (Some(StopReason::Failed(error)), _) => return Err(error),
-                (Some(StopReason::Full(end)), _) => return Ok(Some(end)),
+            match stop {
+                None => {}
+                Some(StopReason::Cancelled) => return Ok(None),
+                Some(StopReason::Failed(error)) => return Err(error),
+                Some(StopReason::Full(end)) => return Ok(Some(end)),
             }
         }
         Ok(Some(range.end))

@@ -1,6 +1,7 @@
 //! Rewrites segments without their superseded records.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -15,7 +16,6 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::producers::LastRecord;
-use crate::segment::scan::scan;
 use crate::segment::{BatchSummary, Segment};
 use crate::spill::{DecompressError, decompress};
 
@@ -112,35 +112,24 @@ impl Rewriter<'_> {
         let mut outcome = RewriteOutcome::Unchanged;
         for pair in segments.windows(2) {
             let segment = &pair[0];
-            let file = segment.file(disk)?;
+            let file = segment.note_damage(segment.file(disk))?;
             transactions.load_aborted(self.log, segment.base_offset(), pair[1].base_offset())?;
             let mut failed = None;
-            let scan_end = scan(&*file, segment.path(), 0..segment.size(), true, |batch, _| {
+            // Dropping either of two overlapping batches would erase the evidence that one has a wrong base offset.
+            segment.scan_verified(&*file, 0, |batch| {
                 match self.rewrite_batch(batch, transactions, &mut output) {
-                    Ok(RewriteOutcome::Unchanged) => Ok(()),
-                    Ok(RewriteOutcome::Changed) => {
-                        outcome = RewriteOutcome::Changed;
-                        Ok(())
-                    }
-                    Ok(RewriteOutcome::Interrupted) => {
-                        outcome = RewriteOutcome::Interrupted;
-                        Err(String::new())
-                    }
-                    Err(error) => {
-                        failed = Some(error);
-                        Err(String::new())
-                    }
+                    Ok(RewriteOutcome::Unchanged) => {}
+                    Ok(other) => outcome = other,
+                    Err(error) => failed = Some(error),
                 }
+                let is_over = failed.is_some() || outcome == RewriteOutcome::Interrupted;
+                if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
             if let Some(error) = failed {
                 return Err(error);
             }
             if outcome == RewriteOutcome::Interrupted {
                 return Ok(outcome);
-            }
-            if let Some(reason) = scan_end.invalid {
-                let path = segment.path().to_owned();
-                return Err(StorageError::Corrupt { path, position: scan_end.position, reason });
             }
             target.touch(segment.last_append_ms());
         }

@@ -15,13 +15,16 @@ pub struct CompactionBacklog {
 
 impl PartitionLog {
     /// Returns the backlog if the log has the `compact` policy and is due for compaction according to
-    /// `min.cleanable.dirty.ratio` or `max.compaction.lag.ms`.
+    /// `min.cleanable.dirty.ratio` or `max.compaction.lag.ms`. A log that is or may be damaged is never due.
     pub fn compaction_backlog(&self, now_ms: i64) -> Option<CompactionBacklog> {
         let config = self.config();
         if self.check_open().is_err() {
             return None;
         }
         let range = self.dirty_range(now_ms)?;
+        if self.has_suspects() || !self.damage().is_empty() {
+            return None;
+        }
         let (mut clean_bytes, mut dirty_bytes, mut is_overdue) = (0, 0, false);
         for pair in self.segments().windows(2) {
             let (segment, next) = (&pair[0], pair[1].base_offset());

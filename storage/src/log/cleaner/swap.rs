@@ -34,7 +34,9 @@ impl PartitionLog {
             new.discard(disk)?;
             return Ok(false);
         };
-        let prepared = old.iter().try_for_each(|segment| segment.pin(disk)).and_then(|()| {
+        let prepared = old.iter().try_for_each(|segment| segment.note_damage(segment.pin(disk))).and_then(|()| {
+            // The pass may never reach its own checkpoint.
+            self.expect_gaps()?;
             manifest::remove(disk, &self.dir)?;
             new.rename_indexes(disk, SWAP_SUFFIX)?;
             // This fsync is the last step whose failure can be rolled back. The next step renames the data file, and a
@@ -57,7 +59,7 @@ impl PartitionLog {
             self.publish_segments(replaced);
             self.trim_tail_cache(end);
         });
-        self.update_manifest();
+        manifest::write_flushed(disk, &self.dir, &self.segments());
         for segment in old {
             if let Err(error) = self.delete_renamed_segment(segment) {
                 warn!(

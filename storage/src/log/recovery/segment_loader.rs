@@ -96,7 +96,7 @@ impl SegmentLoader<'_> {
         let (length, modified_ms) = self.stat(base)?;
         let segment = Segment::new(self.dir, base, length, self.now_ms);
         segment.touch(modified_ms);
-        if segment.load_indexes(self.disk, self.next_base)? && self.manifest.matches_indexes(self.disk, &segment)? {
+        if segment.load_indexes(self.disk, self.next_base)? && self.manifest.matches_indexes(&segment) {
             if self.next_base.is_some() {
                 return Ok(Some((Arc::new(segment), base)));
             }

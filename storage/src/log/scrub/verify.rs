@@ -9,6 +9,7 @@ use protocol::records::{Batch, HEADER_LEN};
 
 use super::block_reader::{BlockReader, Interrupt};
 use crate::error::StorageError;
+use crate::log::offset_gaps::OffsetGap;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::segment::Damage;
 
@@ -33,6 +34,7 @@ struct CheckedBatch {
     bytes: Range<u64>,
     offsets: Range<i64>,
     epoch: i32,
+    crc: u32,
 }
 
 /// The latest batch that passed all checks. It is kept because a corrupt base offset or leader epoch, which the CRC
@@ -51,22 +53,33 @@ pub(super) struct Verifier<'a> {
     reader: BlockReader<'a>,
     bounds: SegmentBounds,
     epochs: &'a LeaderEpochs,
+    /// Whether the batch at an offset outside the scan has a low leader epoch; see [`Verifier::accept`].
+    has_low_epoch: &'a dyn Fn(i64) -> bool,
+    /// The first offset gap between batches that were accepted.
+    pub(super) first_gap: Option<OffsetGap>,
     position: u64,
     /// The lowest offset that the next batch may have.
     expected_offset: i64,
     previous: Option<PreviousBatch>,
-    /// The scan ends after the first batch above this offset.
+    /// The scan ends after the batch that follows the one at this offset.
     last_offset: i64,
     is_cancelled: bool,
 }
 
 impl<'a> Verifier<'a> {
-    pub(super) fn new(reader: BlockReader<'a>, bounds: SegmentBounds, epochs: &'a LeaderEpochs) -> Verifier<'a> {
+    pub(super) fn new(
+        reader: BlockReader<'a>,
+        bounds: SegmentBounds,
+        epochs: &'a LeaderEpochs,
+        has_low_epoch: &'a dyn Fn(i64) -> bool,
+    ) -> Verifier<'a> {
         let expected_offset = bounds.offsets.start;
         Verifier {
             reader,
             bounds,
             epochs,
+            has_low_epoch,
+            first_gap: None,
             position: 0,
             expected_offset,
             previous: None,
@@ -108,20 +121,26 @@ impl<'a> Verifier<'a> {
 
     fn scan_to_next_damage(&mut self) -> Result<Option<Damage>, Interrupt> {
         while self.position < self.bounds.bytes {
-            if self.previous.as_ref().is_some_and(|previous| previous.batch.offsets.start > self.last_offset) {
+            if self.previous.as_ref().is_some_and(|previous| previous.expected_offset > self.last_offset) {
                 return Ok(None);
             }
             let batch = match self.check_batch_at(self.position)? {
                 Ok(batch) => batch,
-                Err(reason) => return self.skip_damage(reason).map(Some),
+                Err(reason) => return self.skip_damage(self.position, reason).map(Some),
             };
             if let Some(reason) = self.check_header_fields(&batch) {
-                self.rewind_if_previous_suspect(&batch);
-                return self.skip_damage(reason).map(Some);
+                let last_damaged = self.rewind_if_previous_suspect(&batch);
+                return self.skip_damage(last_damaged, reason).map(Some);
             }
             if let Some(damage) = self.accept(batch) {
                 return Ok(Some(damage));
             }
+        }
+        if let Some(last) = self.previous.take()
+            && last.consecutive_low_epochs == 1
+            && !(self.has_low_epoch)(self.bounds.offsets.end)
+        {
+            return Ok(Some(self.low_epoch_damage(last)));
         }
         let missing = self.expected_offset..self.bounds.offsets.end;
         if missing.is_empty() || self.bounds.may_end_early {
@@ -151,7 +170,11 @@ impl<'a> Verifier<'a> {
             let chunk = &block[..(bytes.end - at).min(block.len() as u64) as usize];
             (crc, at) = (crc32c::crc32c_append(crc, chunk), at + chunk.len() as u64);
         }
-        Ok(if crc == stored_crc { Ok(CheckedBatch { bytes, offsets, epoch }) } else { Err("CRC mismatch".to_owned()) })
+        Ok(if crc == stored_crc {
+            Ok(CheckedBatch { bytes, offsets, epoch, crc })
+        } else {
+            Err("CRC mismatch".to_owned())
+        })
     }
 
     /// Checks the fields that the CRC does not cover. Returns the reason if they are invalid.
@@ -166,12 +189,18 @@ impl<'a> Verifier<'a> {
     }
 
     /// Moves the scan back to the previous batch if that batch both follows an offset gap and overlaps `batch`. The
-    /// previous batch's base offset may then be the corrupt one, so the damage starts there.
-    fn rewind_if_previous_suspect(&mut self, batch: &CheckedBatch) {
-        let Some(previous) = self.previous.take() else { return };
-        if batch.offsets.start < self.expected_offset && previous.batch.offsets.start > previous.expected_offset {
-            (self.position, self.expected_offset) = (previous.batch.bytes.start, previous.expected_offset);
+    /// previous batch's base offset may then be the corrupt one, so the damage starts there. Returns the position of the
+    /// last batch that may be corrupt. That is `batch`, unless the previous one would exactly fill the gap before it.
+    fn rewind_if_previous_suspect(&mut self, batch: &CheckedBatch) -> u64 {
+        let Some(PreviousBatch { batch: previous, expected_offset, .. }) = self.previous.take() else {
+            return batch.bytes.start;
+        };
+        if batch.offsets.start >= self.expected_offset || previous.offsets.start == expected_offset {
+            return batch.bytes.start;
         }
+        (self.position, self.expected_offset) = (previous.bytes.start, expected_offset);
+        let fills_gap = expected_offset + (previous.offsets.end - previous.offsets.start) == batch.offsets.start;
+        if fills_gap { previous.bytes.start } else { batch.bytes.start }
     }
 
     /// Advances past `batch`, and returns the previous batch as damage if its leader epoch is corrupt.
@@ -182,24 +211,30 @@ impl<'a> Verifier<'a> {
     fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
         let is_low = self.epochs.epoch_for_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();
-        let consecutive_low_epochs = if is_low {
-            before.as_ref().map_or(0, |before| before.consecutive_low_epochs).saturating_add(1)
-        } else {
-            0
+        let consecutive_low_epochs = match &before {
+            _ if !is_low => 0,
+            Some(before) => before.consecutive_low_epochs.saturating_add(1),
+            None => 1 + u32::from((self.has_low_epoch)(self.expected_offset - 1)),
         };
         let expected_offset = std::mem::replace(&mut self.expected_offset, batch.offsets.end);
+        if expected_offset < batch.offsets.start && self.first_gap.is_none() {
+            self.first_gap = Some(OffsetGap { offsets: expected_offset..batch.offsets.start, next_crc: batch.crc });
+        }
         self.position = batch.bytes.end;
         self.previous = Some(PreviousBatch { batch, expected_offset, consecutive_low_epochs });
-        let PreviousBatch { batch, expected_offset, .. } =
-            before.filter(|before| before.consecutive_low_epochs == 1 && !is_low)?;
-        let reason = format!("a batch has leader epoch {}, which is lower than those around it", batch.epoch);
-        Some(self.damage(batch.bytes, expected_offset..batch.offsets.end, reason))
+        before.filter(|before| before.consecutive_low_epochs == 1 && !is_low).map(|low| self.low_epoch_damage(low))
     }
 
-    /// Returns the damage from the current position to the next intact batch, where the scan continues.
-    fn skip_damage(&mut self, reason: String) -> Result<Damage, Interrupt> {
+    fn low_epoch_damage(&self, PreviousBatch { batch, expected_offset, .. }: PreviousBatch) -> Damage {
+        let reason = format!("a batch has leader epoch {}, which is lower than those around it", batch.epoch);
+        self.damage(batch.bytes, expected_offset..batch.offsets.end, reason)
+    }
+
+    /// Returns the damage from the current position to the first intact batch after position `last_damaged`, where the
+    /// scan continues.
+    fn skip_damage(&mut self, last_damaged: u64, reason: String) -> Result<Damage, Interrupt> {
         let unreadable = self.reader.unreadable.clone();
-        let (end, end_offset) = match self.find_intact(self.position + 1)? {
+        let (end, end_offset) = match self.find_intact(last_damaged + 1)? {
             Some(batch) => (batch.bytes.start, batch.offsets.start),
             None => (self.bounds.bytes, self.bounds.offsets.end),
         };
@@ -237,6 +272,6 @@ impl<'a> Verifier<'a> {
     }
 
     fn damage(&self, bytes: Range<u64>, offsets: Range<i64>, reason: String) -> Damage {
-        Damage { path: self.reader.path.to_owned(), bytes, offsets, reason }
+        Damage { path: self.reader.path.to_owned(), bytes, offsets, reason, has_outside_evidence: false }
     }
 }

@@ -1,0 +1,225 @@
+//! A wrong base offset or leader epoch, which no checksum covers, is neither read nor copied.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use protocol::records::{BatchBuilder, batches};
+use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, ReadError, StorageError, salvage};
+use test_support::compaction_model::NoThrottle;
+use test_support::log_fixture::{
+    FaultyDisk, config, files, open_dir, open_first_partition, partition, read_all, tempdir, topic_id,
+};
+
+use crate::scrub::{flip_bit, scrub};
+
+const BATCHES: u64 = 12;
+const BATCHES_PER_SEGMENT: u64 = 4;
+
+/// Two records whose keys recur in every third batch.
+fn keyed_batch(number: u64, value_bytes: usize) -> Bytes {
+    let mut batch = BatchBuilder::new(0);
+    (0..2).for_each(|key| batch.append(1_000, Some(&[number as u8 % 3, key]), Some(&vec![7; value_bytes]), &[]));
+    batch.build().freeze()
+}
+
+/// A log in leader epochs 4 and 5, whose reads go to its files.
+struct Fixture {
+    dir: LogDir,
+    log: PartitionLog,
+    batch_bytes: u64,
+    path: tempfile::TempDir,
+}
+
+impl Fixture {
+    fn new(value_bytes: usize, compact: bool) -> Fixture {
+        let (path, batch_bytes) = (tempdir(), keyed_batch(0, value_bytes).len() as u64);
+        let config = LogConfig { segment_bytes: BATCHES_PER_SEGMENT * batch_bytes, compact, ..config() };
+        let (dir, log) = open_first_partition(&FaultyDisk::default(), path.path(), config);
+        for number in 0..BATCHES {
+            let epoch = if number < 6 { 4 } else { 5 };
+            log.append_as_leader(keyed_batch(number, value_bytes), epoch, AppendOrigin::Client, 1_000).unwrap();
+        }
+        Fixture { dir, log, batch_bytes, path }.restart(|_| ())
+    }
+
+    fn restart(self, while_stopped: impl FnOnce(&Path)) -> Fixture {
+        let Fixture { dir, log, batch_bytes, path } = self;
+        let config = LogConfig::clone(&log.config());
+        log.close().unwrap();
+        dir.close_clean([&log].into_iter()).unwrap();
+        drop((log, dir));
+        while_stopped(path.path());
+        let (dir, log) = open_first_partition(&FaultyDisk::default(), path.path(), config);
+        log.become_leader(5).unwrap();
+        Fixture { dir, log, batch_bytes, path }
+    }
+
+    /// The file and the position of a batch.
+    fn locate(&self, batch: u64) -> (PathBuf, u64) {
+        let segment = files(self.path.path(), ".log").remove((batch / BATCHES_PER_SEGMENT) as usize);
+        (segment, batch % BATCHES_PER_SEGMENT * self.batch_bytes)
+    }
+
+    fn flip(&self, batch: u64, byte: u64, bit: u8) {
+        let (segment, position) = self.locate(batch);
+        flip_bit(&segment, position + byte, bit);
+    }
+}
+
+/// Reads from the start until a read fails, and returns what was read.
+fn read_until_damage(read: impl Fn(i64) -> Result<storage::ReadBatches, ReadError>) -> Vec<u8> {
+    let (mut all, mut offset) = (Vec::new(), 0);
+    loop {
+        let bytes = match read(offset) {
+            Err(ReadError::Storage(StorageError::Corrupt { .. })) => return all,
+            read => read.unwrap().records.into_bytes(),
+        };
+        offset = batches(&bytes).last().expect("the damage must fail a read").unwrap().next_offset();
+        all.extend_from_slice(&bytes);
+    }
+}
+
+#[test]
+fn reads_stop_at_any_flipped_header_bit_and_verification_finds_it() {
+    // Large batches are read one at a time for a zero-copy send, and small ones together.
+    for value_bytes in [10, 20_000] {
+        let fixture = Fixture::new(value_bytes, false);
+        let (log, intact) = (&fixture.log, read_all(&fixture.log, 0));
+        let max_bytes = (fixture.batch_bytes as usize * 3 / 2).max(40_000);
+        let bits = |batch| (0..17).flat_map(move |byte| (0..8).map(move |bit| (batch, byte, bit)));
+        // A zero-copy read leaves a wrong length to the receiver, whose CRC check fails.
+        let is_tried = |(_, byte, _): &(u64, u64, u8)| value_bytes == 10 || !(8..12).contains(byte);
+        for (batch, byte, bit) in [0, 3, 4, 5, 6, 11].into_iter().flat_map(bits).filter(is_tried) {
+            let case = format!("{value_bytes} bytes, batch {batch}, byte {byte}, bit {bit}");
+            fixture.flip(batch, byte, bit);
+            let before = &intact[..(batch * fixture.batch_bytes) as usize];
+            let zero_copy = |offset| {
+                let ready = log.try_read(offset, max_bytes, i64::MAX, true);
+                ready.unwrap_or_else(|| log.read_zero_copy(offset, max_bytes, i64::MAX, true))
+            };
+            for read in [read_until_damage(|offset| log.read(offset, 1, i64::MAX, true)), read_until_damage(zero_copy)]
+            {
+                // Before the damage is located, the batch next to it may be withheld too.
+                assert!(
+                    before.starts_with(&read) && read.len() + fixture.batch_bytes as usize >= before.len(),
+                    "{case}"
+                );
+            }
+            let mut found = Vec::new();
+            log.verify_around(2 * batch as i64, &mut |damage| found.push(damage.offsets)).unwrap();
+            assert_eq!((found.len(), found.first()), (1, Some(&(2 * batch as i64..2 * batch as i64 + 2))), "{case}");
+            assert!(read_until_damage(zero_copy) == before, "{case}");
+            fixture.flip(batch, byte, bit);
+            assert_eq!((scrub(log), log.damage()), (Vec::new(), Vec::new()), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_moved_beyond_the_upper_bound_is_not_taken_for_a_gap() {
+    let fixture = Fixture::new(10, true);
+    fixture.flip(4, 7, 2);
+    assert!(matches!(fixture.log.read(8, 1 << 20, 10, true), Err(ReadError::Storage(StorageError::Corrupt { .. }))));
+}
+
+#[test]
+fn a_missing_segment_is_not_skipped() {
+    let fixture = Fixture::new(10, false).restart(|path| {
+        fs::remove_file(&files(path, ".log")[1]).unwrap();
+        fs::remove_file(path.join("orders-0/segment-manifest")).unwrap();
+    });
+    assert_eq!(
+        read_until_damage(|offset| fixture.log.read(offset, 1, i64::MAX, true)).len() as u64,
+        4 * fixture.batch_bytes
+    );
+}
+
+#[test]
+fn a_last_batch_that_moved_while_the_log_was_closed_is_damage() {
+    for compact in [false, true] {
+        let fixture = Fixture::new(10, compact);
+        let (segment, position) = fixture.locate(BATCHES - 1);
+        let fixture = fixture.restart(|_| flip_bit(&segment, position + 7, 6));
+        let (log, mut found) = (&fixture.log, Vec::new());
+        log.append_as_leader(keyed_batch(0, 10), 5, AppendOrigin::Client, 1_000).unwrap();
+        assert_eq!(scrub(log), []);
+        log.check_suspects(&mut |damage| found.push(damage)).unwrap();
+        assert_eq!((found.len(), &found[0].offsets, &found), (1, &(22..88), &log.damage()));
+        assert!(log.read(22, 1, i64::MAX, true).is_err());
+    }
+}
+
+#[test]
+fn compaction_does_not_rewrite_a_batch_with_a_wrong_base_offset() {
+    for (batch, bit) in (0..8).flat_map(|batch| (0..7).map(move |bit| (batch, bit))) {
+        let fixture = Fixture::new(10, true);
+        fixture.flip(batch, 7, bit);
+        let segment = fixture.locate(batch).0;
+        let damaged = fs::read(&segment).unwrap();
+        let compacted = fixture.log.compact(1_000, 1 << 16, &NoThrottle);
+        assert!(matches!(compacted, Err(StorageError::Corrupt { .. })), "batch {batch}, bit {bit}: {compacted:?}");
+        assert!(fs::read(&segment).unwrap() == damaged);
+        let mut found = Vec::new();
+        fixture.log.check_suspects(&mut |damage| found.push(damage.offsets.start)).unwrap();
+        assert_eq!((found, fixture.log.compaction_backlog(1_000)), (vec![2 * batch as i64], None));
+    }
+}
+
+#[test]
+fn gaps_stay_legitimate_after_the_cleanup_policy_changes() {
+    let leader = Fixture::new(10, true);
+    leader.log.compact(1_000, 1 << 16, &NoThrottle).unwrap().unwrap();
+    leader.log.set_config(config());
+    let leader = leader.restart(|_| ());
+    let (path, compacted) = (tempdir(), read_all(&leader.log, 0));
+    let (dir, log) = open_first_partition(&FaultyDisk::default(), path.path(), config());
+    log.append_as_follower(compacted.clone().into(), 5, 1_000).unwrap();
+    let follower = Fixture { dir, log, batch_bytes: leader.batch_bytes, path }.restart(|_| ());
+    for log in [&leader.log, &follower.log] {
+        assert_eq!((scrub(log), log.unexplained_gap(), read_all(log, 0) == compacted), (Vec::new(), None, true));
+    }
+
+    // An earlier release did not record that a follower has copied gaps.
+    let follower = follower.restart(|path| fs::remove_file(path.join("cleaner-offset-checkpoint")).unwrap());
+    assert_eq!((scrub(&follower.log), read_all(&follower.log, 0) == compacted), (Vec::new(), true));
+    assert_eq!(follower.log.unexplained_gap().unwrap().offsets, 0..10);
+    follower.log.accept_gaps().unwrap();
+    let follower = follower.restart(|_| ());
+    assert_eq!((scrub(&follower.log), follower.log.unexplained_gap()), (Vec::new(), None));
+}
+
+#[test]
+fn a_damaged_copy_yields_no_batch_with_a_wrong_base_offset() {
+    for (batch, bit) in (0..BATCHES).flat_map(|batch| (0..7).map(move |bit| (batch, bit))) {
+        let fixture = Fixture::new(10, false);
+        let (intact, batch_bytes) = (read_all(&fixture.log, 0), fixture.batch_bytes as usize);
+        fixture.flip(batch, 7, bit);
+        fixture.dir.release_log(&fixture.log);
+        fixture.dir.set_aside_damaged(&partition(0)).unwrap();
+        let log = fixture.dir.open_log(&partition(0), topic_id(1), config()).unwrap();
+        for (number, next) in (0..).zip(intact.chunks(batch_bytes)) {
+            let salvaged = log.salvage_next_batches().unwrap();
+            let case = format!("batch {batch}, bit {bit}, at {number}");
+            assert!(intact[number as usize * batch_bytes..].starts_with(&salvaged), "{case}");
+            assert!(number <= batch + 1 || !salvaged.is_empty(), "{case}");
+            log.append_as_follower(next.to_vec().into(), 5, 1_000).unwrap();
+        }
+    }
+}
+
+#[test]
+fn offline_salvage_keeps_no_batch_with_a_wrong_base_offset() {
+    for (batch, bit) in (0..BATCHES).flat_map(|batch| (0..7).map(move |bit| (batch, bit))) {
+        let fixture = Fixture::new(10, false);
+        let intact = read_all(&fixture.log, 0);
+        fixture.flip(batch, 7, bit);
+        let (Fixture { dir, log, batch_bytes, path }, disk) = (fixture, FaultyDisk::default());
+        drop((dir, log));
+        let plan = salvage::apply(&disk, path.path()).unwrap().remove(0);
+        let log = open_dir(&disk, path.path()).open_log(&partition(0), topic_id(1), config()).unwrap();
+        let position = |offset: i64| (offset as u64 / 2 * batch_bytes) as usize;
+        let expected = intact.get(position(plan.first_offset)..position(plan.end_offset));
+        assert!(Some(&read_all(&log, plan.first_offset)[..]) == expected, "batch {batch}, bit {bit}: {plan:?}");
+    }
+}
