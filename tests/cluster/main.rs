@@ -46,6 +46,7 @@ mod runbook;
 mod schema_registry;
 mod scrubber;
 mod share_groups;
+mod spreading_damage;
 mod test_cluster;
 mod torn_writes;
 mod upgrade;

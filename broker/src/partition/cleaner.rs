@@ -73,13 +73,11 @@ impl Cleaner {
 
 impl CleanerState {
     fn run(&self, partitions: &Partitions) {
-        // Corrupt logs, which are skipped until the broker restarts.
-        let mut damaged = BTreeSet::new();
         let throttle = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
         loop {
             let config = partitions.config().cleaner;
             // Logs to skip for the rest of this round.
-            let mut skipped = damaged.clone();
+            let mut skipped = BTreeSet::new();
             while config.enable && !self.is_stopping() {
                 // With a wrong time, compaction could remove tombstones before consumers have read them.
                 let Some(now_ms) = partitions.expiry_clock().now_ms() else { break };
@@ -88,9 +86,8 @@ impl CleanerState {
                     Ok(true) => {}
                     Ok(false) => drop(skipped.insert(partition.key())),
                     Err(error) => {
-                        if matches!(error, StorageError::Corrupt { .. }) {
-                            damaged.insert(partition.key());
-                        }
+                        // A damaged log is not due again until it is repaired.
+                        partition.follow_up_findings();
                         skipped.insert(partition.key());
                         CLEANER_STATS.failures.add(1);
                         error!(%partition, %error, "log compaction failed; no records are lost; check the disk");

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 use rustix::io::Errno;
-use state::cluster::{Loss, NO_LEADER, PartitionState, Topic};
+use state::cluster::{Loss, NO_LEADER, Topic};
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
@@ -25,7 +25,7 @@ const FILE_CHECKS_MAX: usize = 1_000;
 
 /// Whether an error means that the log's files are damaged, as opposed to a lack of space, permissions or file
 /// descriptors.
-fn is_damage(error: &StorageError) -> bool {
+pub(super) fn is_damage(error: &StorageError) -> bool {
     match error {
         StorageError::Corrupt { .. } => true,
         StorageError::Io { source, .. } => {
@@ -222,7 +222,7 @@ impl Partitions {
     }
 
     /// Checks the next `FILE_CHECKS_MAX` open logs, continuing from the previous call, and takes offline any whose
-    /// files were removed or truncated. Blocks on the disk.
+    /// files were removed or truncated. Also follows up damage that no request failed on. Blocks on the disk.
     pub(super) fn check_files(&self, dir: &LocalDir) {
         let all = self.all_in(dir);
         let first = {
@@ -232,6 +232,7 @@ impl Partitions {
             first
         };
         for partition in all.iter().skip(first).take(FILE_CHECKS_MAX) {
+            partition.follow_up_findings();
             let Err(error @ StorageError::Corrupt { .. }) = partition.log().check_files() else { continue };
             // If the whole directory is gone, its replicas must not be repaired in its place.
             if self.dir_set.tracks_replicas() && !dir.probe() {
@@ -244,20 +245,25 @@ impl Partitions {
         }
     }
 
-    /// When disk space is low, removes damaged logs that were moved aside during repair, if enough other replicas are
-    /// in sync. Blocks on the disk.
+    /// When disk space is low, removes damaged logs that were moved aside during repair, if two other replicas are in
+    /// sync, or this one and another. Otherwise removes only what has been fetched again, and so verified: the leader may
+    /// be damaged where the copy is intact. Blocks on the disk.
     pub(super) fn reclaim_damaged_copies(&self, dir: &LocalDir) {
         if !dir.space.is_scarce() {
             return;
         }
         let image = self.image();
-        let has_enough_other_replicas = |state: &PartitionState| {
-            let others = state.isr.iter().filter(|id| **id != self.node_id).count();
-            others >= (state.replicas.len() - 1).clamp(1, 2)
-        };
         for copy in dir.log_dir.damaged_copies().unwrap_or_default() {
-            let state = image.topic(&copy.partition.topic).and_then(|topic| topic.partition(copy.partition.index));
-            if state.is_some_and(has_enough_other_replicas) {
+            let (Some(topic), index) = (image.topic(&copy.partition.topic), copy.partition.index) else { continue };
+            let Some(state) = topic.partition(index).filter(|state| state.replicas.len() > 1) else { continue };
+            if state.isr.len() < 2 {
+                if let Some(partition) =
+                    self.get_open(topic.id, index).filter(|partition| partition.log().damage().is_empty())
+                    && let Err(error) = dir.log_dir.trim_damaged_copy(&copy, partition.high_watermark())
+                {
+                    warn!(dir = %copy.path.display(), %error, "cannot remove the repaired part of a damaged copy");
+                }
+            } else {
                 let removed = dir.log_dir.remove_damaged_copy(&copy);
                 let dir = copy.path.display();
                 match removed {

@@ -350,10 +350,11 @@ impl Partition {
         let permit = TIMESTAMP_LOOKUPS.acquire().await;
         let looked_up = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            self.read_log(|log| match timestamp {
+            let found = self.read_log(|log| match timestamp {
                 Some(timestamp) => log.offset_for_timestamp(timestamp),
                 None => log.offset_of_max_timestamp(),
-            })
+            });
+            found.inspect_err(|_| self.follow_up_findings())
         });
         looked_up.await.unwrap_or(Err(ReadError::Closed))
     }

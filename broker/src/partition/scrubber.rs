@@ -1,5 +1,5 @@
 //! The scrubber verifies all segments in the background, and immediately verifies batches that a consumer or follower
-//! failed to read. A corrupt replica is handed to repair.
+//! failed to read. A corrupt replica is handed to repair, and a damaged index is rebuilt.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -8,12 +8,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
-use storage::{Damage, ReadError, StorageError, Throttler};
+use storage::{Damage, OffsetGap, ReadError, StorageError, Throttler};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{error, warn};
 
+use super::log_repair::is_damage;
 use super::{Partition, PartitionKey, Partitions};
 use crate::clock::wall_ms;
 use crate::error::read_error_code;
@@ -34,6 +35,8 @@ const SLEEP_MAX: Duration = Duration::from_millis(50);
 /// there may be corrupt, so it is verified. But a follower that cannot write also repeats its fetch, and must not cause
 /// constant verification.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
+/// The pause after a failed rebuild of a log's indexes. Each attempt may read the whole log.
+const REBUILD_BACKOFF: Duration = Duration::from_secs(10);
 
 /// Scrubber metrics.
 pub(crate) struct ScrubStats {
@@ -51,19 +54,36 @@ pub(crate) static SCRUB_STATS: ScrubStats = ScrubStats {
     completed_ms: AtomicI64::new(0),
 };
 
-/// Offsets at which a read failed, to be verified ahead of the scrubber's next full pass. Holds at most one offset per
-/// partition.
+/// The logs to check ahead of the scrubber's next full pass, each with at most one offset at which a read failed.
 #[derive(Default)]
 pub(super) struct SuspectOffsets {
-    offsets: Mutex<HashMap<PartitionKey, i64>>,
+    offsets: Mutex<HashMap<PartitionKey, Option<i64>>>,
     added: Notify,
+    /// Notified when a replicated log has an offset gap that only other replicas can explain.
+    gap_found: Notify,
 }
 
 impl Partition {
     /// Requests that the scrubber verify the batch at `offset` soon.
     pub(super) fn request_verification(&self, offset: i64) {
-        lock(&self.shared.suspects.offsets).insert(self.key(), offset);
+        lock(&self.shared.suspects.offsets).insert(self.key(), Some(offset));
         self.shared.suspects.added.notify_one();
+    }
+
+    /// Requests that the scrubber soon check the segments that looked damaged, and that other replicas are asked about an
+    /// unexplained offset gap.
+    pub(super) fn follow_up_findings(&self) {
+        if self.log().has_suspects() {
+            lock(&self.shared.suspects.offsets).entry(self.key()).or_default();
+            self.shared.suspects.added.notify_one();
+        }
+        self.request_gap_comparison();
+    }
+
+    fn request_gap_comparison(&self) {
+        if self.is_replicated() && self.log().unexplained_gap().is_some() {
+            self.shared.suspects.gap_found.notify_one();
+        }
     }
 
     /// Returns the error code for a failed read at `offset`. Known corruption is not logged again; other failures are
@@ -75,6 +95,7 @@ impl Partition {
         }
         if matches!(error, ReadError::Storage(StorageError::Corrupt { .. } | StorageError::Io { .. })) {
             if self.log().damage().iter().any(|damage| damage.offsets.contains(&offset)) {
+                self.follow_up_findings();
                 return ErrorCode::KAFKA_STORAGE_ERROR;
             }
             self.request_verification(offset);
@@ -87,6 +108,46 @@ impl Partitions {
     /// How many open partitions have corrupt records that are not repaired yet.
     pub(crate) fn corrupt_count(&self) -> usize {
         self.all().iter().filter(|partition| !partition.log().damage().is_empty()).count()
+    }
+
+    /// Waits until the scrubber has found offset gaps that it cannot explain, and returns them. Those that are not settled
+    /// are returned again within seconds.
+    pub(crate) async fn unexplained_gaps(&self) -> Vec<(Arc<Partition>, OffsetGap)> {
+        self.shared.suspects.gap_found.notified().await;
+        let replicated = self.all().into_iter().filter(|partition| partition.is_replicated());
+        replicated.filter_map(|partition| partition.log().unexplained_gap().map(|gap| (partition, gap))).collect()
+    }
+
+    /// Records whether other replicas have shown a gap to be damage. Blocks on the disk.
+    pub(crate) fn settle_gap(&self, partition: &Partition, gap: &OffsetGap, is_damage: bool) {
+        let log = partition.log();
+        match if is_damage { log.reject_gap(gap) } else { log.accept_gaps().map(|()| None) } {
+            Ok(Some(damage)) => self.report_damage(partition, &damage),
+            Ok(None) | Err(StorageError::Closed) => {}
+            Err(error) => {
+                warn!(%partition, %error, "the scrubber cannot check an offset gap; it retries in the next pass")
+            }
+        }
+    }
+
+    /// Verifies the batch at `offset`. Blocks on the disk.
+    fn verify_offset(&self, partition: &Partition, offset: i64) {
+        if let Err(error) = partition.log().verify_around(offset, &mut |damage| self.report_damage(partition, &damage))
+        {
+            warn!(%partition, offset, %error, "the scrubber cannot read a log; it retries in the next pass");
+        }
+    }
+
+    /// Checks the segments that looked damaged. Returns false if their indexes could not be rebuilt. Blocks on the disk.
+    fn check_suspect_segments(&self, partition: &Partition) -> bool {
+        let checked = partition.log().check_suspects(&mut |damage| self.report_damage(partition, &damage));
+        let Err(error) = checked else { return true };
+        error!(%partition, %error, "failed to rebuild a damaged index; retrying; check the disk and its free space");
+        if is_damage(&error) {
+            let (topic_id, index) = partition.key();
+            self.report_corruption(topic_id, index, &error.to_string());
+        }
+        false
     }
 
     fn report_damage(&self, partition: &Partition, damage: &Damage) {
@@ -140,6 +201,7 @@ fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
             warn!(%partition, %error, "the scrubber cannot read a log; it retries in the next pass");
             is_complete = false;
         }
+        partition.follow_up_findings();
         if throttle.is_stopping() {
             return false;
         }
@@ -149,23 +211,31 @@ fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
 
 async fn verify_suspects(partitions: &Arc<Partitions>) {
     let mut verified: HashMap<PartitionKey, (i64, Instant)> = HashMap::new();
+    let mut failed_rebuilds: HashMap<PartitionKey, Instant> = HashMap::new();
+    // Opening a log may have found damage.
+    partitions.all().iter().for_each(|partition| partition.follow_up_findings());
     loop {
         partitions.shared.suspects.added.notified().await;
         verified.retain(|_, (_, at)| at.elapsed() < SUSPECT_INTERVAL);
+        failed_rebuilds.retain(|_, at| at.elapsed() < REBUILD_BACKOFF);
         let suspects = std::mem::take(&mut *lock(&partitions.shared.suspects.offsets));
         for (key, offset) in suspects {
-            let is_recent = verified.get(&key).is_some_and(|(last, _)| *last == offset);
-            let Some(partition) = partitions.get_open(key.0, key.1).filter(|_| !is_recent) else { continue };
-            verified.insert(key, (offset, Instant::now()));
-            let worker = Arc::clone(partitions);
+            let Some(partition) = partitions.get_open(key.0, key.1) else { continue };
+            let offset = offset.filter(|offset| verified.get(&key).is_none_or(|(last, _)| last != offset));
+            verified.extend(offset.map(|offset| (key, (offset, Instant::now()))));
+            let (worker, may_rebuild) = (Arc::clone(partitions), !failed_rebuilds.contains_key(&key));
             let verify = move || {
-                let mut on_damage = |damage| worker.report_damage(&partition, &damage);
-                if let Err(error) = partition.log().verify_around(offset, &mut on_damage) {
-                    warn!(%partition, offset, %error, "the scrubber cannot read a log; it retries in the next pass");
+                if let Some(offset) = offset {
+                    worker.verify_offset(&partition, offset);
                 }
+                let has_failed = may_rebuild && !worker.check_suspect_segments(&partition);
+                partition.request_gap_comparison();
+                has_failed
             };
             // Ignore a panic in `verify`; the panic hook has already reported it.
-            let _ = spawn_blocking(verify).await;
+            if spawn_blocking(verify).await.unwrap_or(false) {
+                failed_rebuilds.insert(key, Instant::now());
+            }
         }
     }
 }

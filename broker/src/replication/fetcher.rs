@@ -23,6 +23,7 @@ use tracing::{debug, error, info, warn};
 
 use super::failed_appends::{FailedAppend, Resignations};
 use super::leader_offsets::fetch_log_ranges;
+use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
 use super::tiered_start::fetch_tiered_end;
 use crate::clock::sleep_until_some;
@@ -59,6 +60,7 @@ struct FetchFailures {
     has_append_failed: bool,
     /// The fetch offset at which `salvage` last looked for records in this replica's old, damaged logs.
     salvaged_offset: Option<i64>,
+    gap_comparison: GapComparison,
 }
 
 impl FetchFailures {
@@ -328,7 +330,17 @@ impl ReplicaFetcher {
                     throttle.record(record_bytes(&data));
                 }
                 match data.error_code {
-                    ErrorCode::NONE => received.push(to_fetched_partition(partition, position, data, total_bytes)),
+                    ErrorCode::NONE => {
+                        let mut fetched = to_fetched_partition(partition, position, data, total_bytes);
+                        match self.keep_confirmed(&mut fetched).await {
+                            true => received.push(fetched),
+                            false => {
+                                self.back_off(key);
+                                // Otherwise the leader would send the same batches again at once.
+                                self.forgotten.push(key);
+                            }
+                        }
+                    }
                     ErrorCode::OFFSET_OUT_OF_RANGE => out_of_range.push((partition, position)),
                     ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
                         received.push(fetch_tiered_end(&self.cluster, connection, partition, position).await?);
@@ -358,6 +370,30 @@ impl ReplicaFetcher {
         }
         self.apply_to_logs(received).await;
         Ok(())
+    }
+
+    /// Drops the batches whose offsets or leader epochs this response does not confirm. Returns false if that is all.
+    async fn keep_confirmed(
+        &mut self,
+        FetchedPartition { partition, position, batches, .. }: &mut FetchedPartition,
+    ) -> bool {
+        let mut is_gap_confirmed = false;
+        loop {
+            let expects_gaps = || is_gap_confirmed || partition.log().expects_gaps();
+            let gap = match confirmed_prefix(batches, position.fetch.offset, expects_gaps) {
+                Confirmed::Bytes(confirmed_bytes) => {
+                    batches.truncate(confirmed_bytes);
+                    return true;
+                }
+                Confirmed::NotBeforeGap(gap) => gap,
+            };
+            let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
+            is_gap_confirmed =
+                followed.errors.gap_comparison.is_confirmed(&self.cluster, partition, self.source, gap).await;
+            if !is_gap_confirmed {
+                return false;
+            }
+        }
     }
 
     /// Applies the leader's responses to the logs.
