@@ -139,7 +139,7 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last
     }
 }
 
-/// Like [`write`], but flushes the contents, for when segments may have shrunk. After a power loss, some file systems fill
+/// Like `write`, but flushes the contents, for when segments may have shrunk. After a power loss, some file systems fill
 /// an unflushed file with freed blocks, such as those of the previous manifest, which would then show a truncation.
 pub(crate) fn write_flushed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
     let (path, text) = (dir.join(FILE), render(segments, LastSegment::Active));

@@ -50,9 +50,13 @@ impl Segment {
 
     /// Marks the segment as suspect if an index is missing or truncated, or the transaction index has changed.
     pub(crate) fn check_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        let indexes = lock(&self.indexes);
-        self.default_if_damaged(indexes.offset.check_length(disk))?;
-        self.default_if_damaged(indexes.time.check_length(disk))?;
-        self.default_if_damaged(indexes.aborted.verify(disk))
+        self.default_if_damaged(lock(&self.indexes).offset.check_length(disk))?;
+        self.default_if_damaged(lock(&self.indexes).time.check_length(disk))?;
+        // Appends need the lock too, so take it for one block at a time.
+        let mut block = 0;
+        while self.default_if_damaged(lock(&self.indexes).aborted.verify_block(disk, block))? {
+            block += 1;
+        }
+        Ok(())
     }
 }

@@ -187,9 +187,9 @@ impl TxnIndex {
         Err(StorageError::Corrupt { path, position, reason: "checksum mismatch".to_owned() })
     }
 
-    /// Fails if the file no longer has the entries that were indexed.
-    pub(crate) fn verify(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        (0..self.blocks.len()).try_for_each(|block| self.read_block(disk, block).map(drop))
+    /// Fails if the file no longer has the entries that were indexed in a block. Returns whether the block exists.
+    pub(crate) fn verify_block(&self, disk: &dyn Disk, block: usize) -> Result<bool, StorageError> {
+        if block < self.blocks.len() { self.read_block(disk, block).map(|_| true) } else { Ok(false) }
     }
 
     /// Returns the current entry count and last entry.
@@ -396,7 +396,7 @@ mod tests {
             index.truncate_in_memory(&index.prefix_below(&OsDisk, kept * 10).unwrap());
             index.truncate_file(&OsDisk).unwrap();
             (kept..400).for_each(|number| index.push(&OsDisk, &txn(number)));
-            index.verify(&OsDisk).unwrap();
+            assert!((0..4).all(|block| index.verify_block(&OsDisk, block).unwrap()));
             let expected = (0..400).fold(7, |checksum, number| add_to_checksum(checksum, &txn(number).encode()));
             assert_eq!(index.append_checksum(7), expected, "{kept} entries kept");
         }
