@@ -88,8 +88,10 @@ impl PartitionLog {
         let Some(segment) = segments.last().filter(|_| recovery_point != end_offset) else { return };
         // The scrubber reports a segment that cannot be read.
         let Ok(Some((gap_start, last))) = segment.gap_before_last_batch(&*self.shared.disk) else { return };
-        // The log cannot have ended in a gap. A restore ends a log with an empty batch after a gap.
-        let has_ended_in_gap = (gap_start + 1..end_offset).contains(&recovery_point);
+        // The log cannot have ended in a gap, unless it was compacted there since.
+        let has_ended_in_gap =
+            (gap_start + 1..end_offset).contains(&recovery_point) && self.cleaned_offset() <= gap_start;
+        // A restore ends a log with an empty batch after a gap.
         if last.record_count > 0 && (has_ended_in_gap || !self.expects_gaps()) {
             *lock(&self.scrub.unreported) = Some(record_moved_batch(segment, gap_start, &last));
         }

@@ -107,6 +107,10 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
             sync_dir(disk, &dir)?;
         }
         checkpoints.cap_at_salvaged_end(&analysis.plan.partition, analysis.plan.end_offset);
+        if !analysis.kept.is_empty() {
+            // The segments are flushed. An older recovery point could lie in a gap that compaction has left since.
+            checkpoints.raise_recovery_point(&analysis.plan.partition, analysis.plan.end_offset);
+        }
         plans.push(analysis.plan);
     }
     checkpoints.save(disk)?;
