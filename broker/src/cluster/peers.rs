@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
-use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
+use protocol::ErrorCode;
+use protocol::messages::{ApiVersionsRequest, EnvelopeRequest, EnvelopeResponse};
 use state::cluster::Image;
 use tracing::warn;
 
@@ -17,6 +18,8 @@ use crate::mutex::lock;
 
 /// The client id prefix by which brokers recognize each other.
 pub(crate) const PEER_CLIENT_ID_PREFIX: &str = "broker-";
+/// The first ApiVersions version in which a client names the broker that it means to reach (KIP-1242).
+const FIRST_TARGETED_VERSION: i16 = 5;
 
 /// Connections to the other brokers of the cluster.
 pub(crate) struct Peers {
@@ -59,14 +62,31 @@ impl Peers {
     /// Opens a dedicated connection, for large or slow responses. Resolves the host name on every call.
     ///
     /// # Errors
-    /// Fails if the broker is not in the image or is unreachable.
+    /// Fails if the broker is not in the image or is unreachable, or if another broker answers at its address, as happens
+    /// while DNS is outdated.
     pub(crate) async fn connect(&self, image: &Image, broker_id: i32) -> Result<Connection, ClientError> {
-        let address = self.address(image, broker_id)?;
-        self.connect_to(&address).await
+        let connection = self.connect_to_address_of(image, broker_id).await?;
+        let cluster_id = image.cluster_id().map(str::to_owned);
+        if cluster_id.is_none() || connection.version_of::<ApiVersionsRequest>() < Some(FIRST_TARGETED_VERSION) {
+            return Ok(connection);
+        }
+        let request = ApiVersionsRequest {
+            client_software_name: "ottla".to_owned(),
+            client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+            cluster_id,
+            node_id: broker_id,
+        };
+        if connection.send(&request).await?.error_code == ErrorCode::REBOOTSTRAP_REQUIRED {
+            let reason = format!("{} does not lead to broker {broker_id} of this cluster", connection.address());
+            return Err(ClientError::NoBroker { reason });
+        }
+        Ok(connection)
     }
 
-    async fn connect_to(&self, address: &str) -> Result<Connection, ClientError> {
-        let connected = Connection::connect_as(address, &self.client_id, &self.credentials.get().await).await;
+    /// Connects to whatever runs at a broker's address.
+    pub(super) async fn connect_to_address_of(&self, image: &Image, broker_id: i32) -> Result<Connection, ClientError> {
+        let address = self.address(image, broker_id)?;
+        let connected = Connection::connect_as(&address, &self.client_id, &self.credentials.get().await).await;
         // Log SASL and TLS failures here: the peer is reachable but the handshake fails, and no other log line explains
         // why replication has stalled.
         connected.inspect_err(|error| match error {
@@ -93,7 +113,7 @@ impl Peers {
             return Ok(cached);
         }
         // If two callers connect concurrently, the connection that is established later replaces the other in the map.
-        let connection = Arc::new(self.connect_to(&address).await?);
+        let connection = Arc::new(self.connect(image, broker_id).await?);
         lock(&self.shared).insert(key, Arc::clone(&connection));
         Ok(connection)
     }

@@ -98,7 +98,7 @@ pub(crate) async fn fence_stray_standalones(cluster: Arc<Cluster>, mut stop: wat
 }
 
 async fn check(cluster: &Cluster, image: &Image, broker: &BrokerRegistration) -> Result<Occupant, ClientError> {
-    let connection = cluster.peers.connect(image, broker.broker_id).await?;
+    let connection = cluster.peers.connect_to_address_of(image, broker.broker_id).await?;
     let metadata = connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?;
     // A standalone node has this cluster's ID if it was restored from a backup, or if its settings name that ID.
     let has_same_id = metadata.cluster_id.as_deref() == Some(cluster.quorum.cluster_id());

@@ -83,6 +83,8 @@ struct AddressPool {
 struct Connection {
     framed: FramedStream,
     peer: Hello,
+    /// What the address resolved to when the connection was opened.
+    resolved: Vec<SocketAddr>,
     /// The identity that this node had when it made the handshake. The connection is not reused once that changes.
     member_identity: MemberIdentity,
 }
@@ -173,7 +175,7 @@ impl ConnectionPool {
 
     async fn connection_to_target(self: &Arc<Self>, target: &CallTarget) -> Result<(Address, Connection), CallError> {
         let member = match target {
-            CallTarget::Address(address) => return Ok((address.clone(), self.connection(address).await?)),
+            CallTarget::Address(address) => return Ok((address.clone(), self.current_connection(address).await?)),
             CallTarget::Member(member) => member,
         };
         let mut last_error = None;
@@ -183,12 +185,11 @@ impl ConnectionPool {
                     return Ok((address, connection));
                 }
                 Ok(connection) => {
-                    // A different member responded at this address, as happens after a disk is replaced. Treat the
-                    // wanted member as unreachable there. This is expected, so it is not logged.
-                    let message = format!("{address} now belongs to node {}", connection.peer.node_id);
-                    self.pool(&address).put_back(connection);
-                    last_error
-                        .get_or_insert(CallError::Unreachable(io::Error::new(ErrorKind::ConnectionRefused, message)));
+                    last_error.get_or_insert(wrong_member(&address, &connection.peer));
+                    // Keep no connection that outdated DNS has misdirected: it would outlive the correction.
+                    if connection.peer.address == address {
+                        self.pool(&address).put_back(connection);
+                    }
                 }
                 Err(error) => last_error = Some(error),
             }
@@ -197,6 +198,18 @@ impl ConnectionPool {
             let message = format!("the address of node {} is unknown", member.node_id);
             CallError::Unreachable(io::Error::new(ErrorKind::AddrNotAvailable, message))
         }))
+    }
+
+    /// Returns a connection to whichever node has `address` now. A node that calls itself by another name may have been
+    /// reached through outdated DNS, so its connection is reused only while the name resolves as it did then.
+    async fn current_connection(self: &Arc<Self>, address: &Address) -> Result<Connection, CallError> {
+        let connection = self.connection(address).await?;
+        let is_outdated = |now: Vec<SocketAddr>| has_moved(&connection.resolved, &now);
+        if connection.peer.address == *address || !resolve(address).await.is_ok_and(is_outdated) {
+            return Ok(connection);
+        }
+        lock(&self.pool(address).idle).clear();
+        self.connection(address).await
     }
 
     /// Returns a member's candidate addresses, most likely first. An address that appears only in the metadata log is
@@ -299,7 +312,7 @@ impl ConnectionPool {
         // A caller of an older release can only be identified by its instance id, which is not secret. That suffices
         // only if the node at `address` is also an older release without the cluster secret, because such a node admits
         // any host anyway.
-        let Ok(connection) = self.connection(address).await else { return false };
+        let Ok(connection) = self.current_connection(address).await else { return false };
         let peer = &connection.peer;
         let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);
         self.pool(address).put_back(connection);
@@ -378,8 +391,7 @@ impl ConnectionPool {
         if is_node { Origin::Node(ip) } else { Origin::unknown(ip) }
     }
 
-    /// Checks over a new connection whether `member` responds. If a different member responds at its address, the
-    /// result is `ConnectionRefused`, as if nothing listened there.
+    /// Checks over a new connection whether `member` responds.
     pub(crate) async fn probe(&self, member: &Member) -> Result<(), CallError> {
         let mut last_error = CallError::Unreachable(ErrorKind::AddrNotAvailable.into());
         for address in self.addresses(member) {
@@ -388,7 +400,7 @@ impl ConnectionPool {
                     self.pool(&address).put_back(connection);
                     return Ok(());
                 }
-                Ok(_) => CallError::Unreachable(ErrorKind::ConnectionRefused.into()),
+                Ok(connection) => wrong_member(&address, &connection.peer),
                 Err(error) => error,
             };
         }
@@ -481,7 +493,7 @@ impl ConnectionPool {
             self.warnings.warn(WarningSubject::Outbound(address.clone()), &warning);
         }
         self.record_handshake(&peer);
-        Ok(Connection { framed, peer, member_identity })
+        Ok(Connection { framed, peer, resolved: resolved.to_vec(), member_identity })
     }
 
     async fn exchange(
@@ -559,6 +571,20 @@ async fn resolve(address: &Address) -> io::Result<Vec<SocketAddr>> {
     runtime::resolve(&address.host, address.port).await
 }
 
+/// The error for finding `peer` at the address of another member.
+///
+/// If `peer` has taken the address over, as after a disk replacement, the other member's process has exited, which
+/// `ConnectionRefused` says. Otherwise DNS may be outdated, and that member may be running elsewhere.
+fn wrong_member(address: &Address, peer: &Hello) -> CallError {
+    let kind = if peer.address == *address { ErrorKind::ConnectionRefused } else { ErrorKind::HostUnreachable };
+    CallError::Unreachable(io::Error::new(kind, format!("{address} now belongs to node {}", peer.node_id)))
+}
+
+/// Whether a name has lost all the addresses that it had `before`. An empty result provides no better address.
+fn has_moved(before: &[SocketAddr], now: &[SocketAddr]) -> bool {
+    !now.is_empty() && !now.iter().any(|address| before.contains(address))
+}
+
 /// Waits until the host name no longer resolves to any address in `resolved`.
 async fn wait_for_address_change<F>(resolved: &[SocketAddr], mut resolve: impl FnMut() -> F)
 where
@@ -566,9 +592,7 @@ where
 {
     loop {
         tokio::time::sleep(RESOLVE_INTERVAL).await;
-        // Treat a failed or empty lookup as no change, because it provides no better address.
-        let has_moved = |now: Vec<SocketAddr>| !now.is_empty() && !now.iter().any(|address| resolved.contains(address));
-        if resolve().await.is_ok_and(has_moved) {
+        if resolve().await.is_ok_and(|now| has_moved(resolved, &now)) {
             return;
         }
     }
