@@ -11,11 +11,13 @@ mod detect_protocol;
 mod health;
 mod memory_and_disk;
 mod node_authentication;
+mod one_cluster;
 mod report;
 mod round_trip;
 mod tls_sasl;
 mod upgrade;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -139,22 +141,31 @@ async fn check_cluster(
     }
 }
 
-/// Checks every bootstrap address and returns the first that reaches a broker.
+/// Checks every bootstrap address, and that they lead to one cluster. Returns the first that reaches a broker.
 async fn check_bootstrap(
     target: &Target,
     check_timeout: Duration,
     report: &mut Report,
 ) -> Result<Option<(String, ReachedBroker)>, crate::error::Failure> {
-    let mut bootstrap = None;
+    let (mut bootstrap, mut reachable) = (None, Vec::new());
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
         match connectivity::reach(address, &target.security, check_timeout).await {
             Ok(reached) => {
                 report.add_all(connectivity_findings(&reached))?;
+                // One name may stand for several brokers. With TLS, their certificates need not cover their addresses.
+                let ips = reached.addresses.iter().filter(|ip| ip.is_ipv4() == reached.peer.is_ipv4());
+                let ips = ips.filter(|ip| !reached.failed_addresses.contains(ip));
+                let ips: BTreeSet<String> = ips.map(ToString::to_string).collect();
+                match ips.len() > 1 && target.security.tls.is_none() {
+                    true => reachable.extend(ips),
+                    false => reachable.push(address.to_owned()),
+                }
                 bootstrap.get_or_insert((address.to_string(), reached));
             }
             Err(error) => report.add(Finding::fail(error.check_name(), error.message(), error.remedy()))?,
         }
     }
+    report.add_all(one_cluster::check(&reachable, &target.security, check_timeout).await)?;
     Ok(bootstrap)
 }
 
