@@ -57,6 +57,11 @@ impl BrokerConfig {
         listeners.clone().find(is_named).or(listeners.next())
     }
 
+    /// The name of the SASL listener on which brokers log in like any user, because they do not use the cluster secret.
+    pub(crate) fn own_login_listener(&self) -> Option<&String> {
+        self.inter_broker_security.get("sasl.mechanism").and(self.peer_listener()).map(|listener| &listener.name)
+    }
+
     /// `ottla.cluster.secret`, or the password that takes its place in a cluster. A standalone node needs it too, to
     /// authenticate a node that joins it.
     pub(crate) fn peer_secret(&self) -> Option<Secret> {

@@ -46,6 +46,27 @@ impl Context {
         self.check(operation, Resource::CLUSTER).map_err(default_error)
     }
 
+    /// Authorizes one of Ottla's own inter-broker requests. Without ACLs everyone has `ClusterAction`, so this also refuses
+    /// whoever cannot be another broker.
+    ///
+    /// # Errors
+    /// `CLUSTER_AUTHORIZATION_FAILED`.
+    pub(super) fn check_other_broker(&self) -> Result<(), ApiError> {
+        if !self.broker.authorizer().is_disabled() {
+            return self.check_cluster(Operation::ClusterAction);
+        }
+        let (connection, config) = (&self.connection, self.broker.config());
+        // Brokers never wrap these requests in an Envelope, in which any principal can be asserted.
+        let is_forwarded = Arc::ptr_eq(&connection.authenticator, self.broker.authn().internal());
+        let is_sasl_client = connection.session.is_some()
+            && !connection.principal().is_broker
+            && config.own_login_listener() != Some(&connection.listener.name);
+        match self.broker.cluster().quorum().is_single_node() || is_forwarded || is_sasl_client {
+            true => Err(default_error(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
+            false => Ok(()),
+        }
+    }
+
     /// Requires that a request that names a cluster names this one.
     ///
     /// # Errors

@@ -53,7 +53,7 @@ async fn execute(context: &Context, request: &BackupRequest) -> Result<BackupRes
 pub(crate) async fn handle_step(context: Context, request: BackupStepRequest) -> HandlerOutcome<BackupStepResponse> {
     HandlerOutcome::defer(async move {
         let result = async {
-            context.check_cluster(Operation::ClusterAction).map_err(|error| error.error)?;
+            context.check_other_broker().map_err(|error| error.error)?;
             context.broker.backup().ok_or(ErrorCode::INVALID_CONFIG)?.run_encoded_step(&request.step).await
         };
         match result.await {

@@ -2,7 +2,6 @@
 
 use protocol::ErrorCode;
 use protocol::messages::tiered_end::*;
-use state::acl::Operation;
 
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
@@ -12,7 +11,7 @@ pub(crate) async fn handle(context: Context, request: TieredEndRequest) -> Tiere
 }
 
 async fn find(context: &Context, request: &TieredEndRequest) -> Result<TieredEndResponse, ErrorCode> {
-    context.check_cluster(Operation::ClusterAction).map_err(|error| error.error)?;
+    context.check_other_broker().map_err(|error| error.error)?;
     let partition = context.broker.partitions().leader_by_id(request.topic_id, request.partition)?;
     partition.check_leader_epoch(request.leader_epoch)?;
     let tier = partition.tier().ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;

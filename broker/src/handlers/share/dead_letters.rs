@@ -2,7 +2,6 @@
 
 use protocol::messages::resume_dead_letters::*;
 use protocol::messages::write_dead_letters::*;
-use state::acl::Operation;
 use state::share::SharePartitionKey;
 
 use super::error_fields;
@@ -14,7 +13,7 @@ pub(crate) async fn write(
     context: Context,
     request: WriteDeadLettersRequest,
 ) -> HandlerOutcome<WriteDeadLettersResponse> {
-    if let Err(denied) = context.check_cluster(Operation::ClusterAction) {
+    if let Err(denied) = context.check_other_broker() {
         return HandlerOutcome::Respond(WriteDeadLettersResponse { error_code: denied.error, error_message: None });
     }
     HandlerOutcome::defer(async move {
@@ -26,7 +25,7 @@ pub(crate) async fn write(
 /// Responds at once, while the share partition loads in the background.
 pub(crate) async fn resume(context: Context, request: ResumeDeadLettersRequest) -> ResumeDeadLettersResponse {
     let ResumeDeadLettersRequest { group_id, topic_id, partition } = request;
-    let permitted = context.check_cluster(Operation::ClusterAction).map_err(|denied| denied.error);
+    let permitted = context.check_other_broker().map_err(|denied| denied.error);
     let key = SharePartitionKey { group_id, topic_id, partition };
     let resumed = permitted.and_then(|()| context.broker.share_partitions().resume(key));
     ResumeDeadLettersResponse { error_code: resumed.err().unwrap_or_default() }

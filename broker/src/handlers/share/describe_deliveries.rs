@@ -23,7 +23,7 @@ pub(crate) async fn handle(
     request: DescribeShareDeliveriesRequest,
 ) -> DescribeShareDeliveriesResponse {
     let described = match request.is_local {
-        true => context.check_cluster(Operation::ClusterAction).map(|()| loaded_here(&context, &request.group_id)),
+        true => context.check_other_broker().map(|()| loaded_here(&context, &request.group_id)),
         false => describe(&context, request.group_id).await,
     };
     match described {
