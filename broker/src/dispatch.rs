@@ -187,7 +187,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_immediate::<RemoveRaftVoterRequest, _, _>(0..=0, handlers::raft_voters::remove),
         async_immediate::<prepare_join::PrepareJoinRequest, _, _>(0..=0, handlers::prepare_join::handle),
         async_immediate::<remove_nodes::RemoveNodesRequest, _, _>(0..=0, handlers::remove_nodes::handle),
-        async_immediate::<fence_standalone::FenceStandaloneRequest, _, _>(0..=0, handlers::fence_standalone::handle),
+        async_immediate::<fence_standalone::FenceStandaloneRequest, _, _>(0..=1, handlers::fence_standalone::handle),
         async_deferred::<backup::BackupRequest, _, _>(0..=0, handlers::backup::handle),
         async_deferred::<backup_step::BackupStepRequest, _, _>(0..=0, handlers::backup::handle_step),
         async_immediate::<tiered_end::TieredEndRequest, _, _>(0..=0, handlers::tiered_end::handle),
@@ -441,6 +441,9 @@ fn record_produce_latency(produce_latency: Option<&Arc<ClientLatency>>, total: D
 /// The APIs allowed before authentication and after the SASL session has ended.
 const UNAUTHENTICATED_APIS: [i16; 3] =
     [ApiVersionsRequest::KEY, SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY];
+/// The APIs that wait while a standalone node may be running in place of a cluster's broker.
+const WRITE_APIS: [i16; 4] =
+    [ProduceRequest::KEY, OffsetCommitRequest::KEY, TxnOffsetCommitRequest::KEY, CreateTopicsRequest::KEY];
 /// The first byte of a Kerberos token. It identifies clients before Kafka 0.10, which send the token without a
 /// SaslHandshake request.
 const KERBEROS_TOKEN_TAG: u8 = 0x60;
@@ -456,6 +459,10 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
         if validity != SessionValidity::Valid {
             return Box::pin(reject_unauthenticated(session, validity, frame.bytes)).await;
         }
+    }
+    let write_gate = broker.cluster().write_gate();
+    if !write_gate.is_open() && WRITE_APIS.contains(&peek_api_key(&frame.bytes)) && !Box::pin(write_gate.pass()).await {
+        return EncodedOutcome::Close;
     }
     let (client, buffer_bytes, request_bytes) = (connection.peer, frame.buffer_bytes, frame.bytes.len());
     // Keep the request's memory reserved for as long as its buffer lives, because a coordinator's queue keeps slices of

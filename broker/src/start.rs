@@ -1,5 +1,6 @@
 //! Broker startup and shutdown. Components start in dependency order and stop in reverse.
 
+mod claim_confirmation;
 mod first_member;
 mod join;
 mod log_dirs;
@@ -27,8 +28,8 @@ use tracing::{error, info};
 use crate::authn::{self, Authenticators, ListenerCertificates};
 use crate::broker::Broker;
 use crate::cluster::{
-    Cluster, ControllerSession, PeerCredentials, automate_replicas, fence_stray_standalones, finalize_after_delay,
-    remove_expired_tokens, replicate_internal_topics, run_image_applier,
+    Cluster, ControllerSession, PeerCredentials, automate_replicas, claim_addresses_while_starting,
+    fence_stray_standalones, finalize_after_delay, remove_expired_tokens, replicate_internal_topics, run_image_applier,
 };
 use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
 use crate::coordinator::track_leadership;
@@ -219,6 +220,10 @@ async fn serve_kafka_listeners(
         images,
         stopped.clone(),
     ));
+    // No cluster can know a broker at a port that was chosen just now.
+    if broker.cluster().quorum().is_single_node() && listeners.iter().any(|bound| bound.listener.port != 0) {
+        broker.cluster().write_gate().hold_at_startup();
+    }
     // `zip` pairs each listener with its authenticator, because both lists are in the order of the configuration.
     for (bound, authenticator) in listeners.into_iter().zip(broker.authn().kafka_listeners()) {
         server::serve(broker, bound, authenticator, stopped);
@@ -268,6 +273,7 @@ async fn join_cluster(
     let mut quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
     let is_new_dir = !config.data_dir().join(METADATA_DIR).exists();
     let remote = restore::open_bucket(config, &mut quorum_config, is_new_dir && !source.is_joining()).await?;
+    let _claims = claim_addresses_while_starting(config, &quorum_config.address_claims);
     let quorum = start_quorum(quorum_config, health).await?;
     if source.is_joining() {
         let (data_dir, address) = (config.data_dir().clone(), quorum.controller_address());

@@ -13,7 +13,9 @@ use storage::{Disk, OsDisk};
 use tokio::sync::watch;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
+use crate::address_claims::AddressClaims;
 use crate::error::RaftError;
+use crate::initial_quorum::InitialQuorum;
 use crate::kafka_clients::KafkaHandler;
 
 /// The directory of the metadata log, within the data directory.
@@ -59,6 +61,14 @@ pub struct QuorumConfig {
     pub snapshot_interval_entries: u64,
     /// The multi-node configuration; `None` on a single node.
     pub multi_node: Option<MultiNodeConfig>,
+    /// Whether the only configured voter is a DNS name that may stand for several controllers.
+    pub has_shared_name: bool,
+    /// The option that the directory was formatted with. Without one, all configured voters create the cluster together.
+    pub initial_quorum: Option<InitialQuorum>,
+    /// For how many milliseconds the cluster does not rely on a node that has joined without being listed.
+    pub probation_ms: u64,
+    /// The handle through which the broker claims the addresses of other brokers.
+    pub address_claims: AddressClaims,
     /// While [`Quorum::start`](crate::Quorum::start) waits for other nodes, it publishes the reason here.
     pub wait_reason: watch::Sender<Option<String>>,
     /// Serves the Kafka clients that connect to the controller listener.
@@ -168,6 +178,10 @@ impl QuorumConfig {
             propose_timeout_ms: 30_000,
             snapshot_interval_entries: 10_000,
             multi_node: None,
+            has_shared_name: false,
+            initial_quorum: None,
+            probation_ms: 0,
+            address_claims: AddressClaims::default(),
             wait_reason: watch::Sender::new(None),
             kafka_handler: KafkaHandler::default(),
             liveness: LivenessConfig {

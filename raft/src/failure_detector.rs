@@ -107,7 +107,11 @@ fn broker_incarnation(handles: &RaftHandles, member: &Member) -> Option<BrokerIn
 
 async fn probe(node: &Node, member: &Member) -> ProbeOutcome {
     for _ in 0..PROBES_MAX {
-        match tokio::time::timeout(PROBE_TIMEOUT, node.connections.probe(member)).await {
+        let probed = tokio::time::timeout(PROBE_TIMEOUT, node.connections.probe(member)).await;
+        if !matches!(probed, Ok(Ok(()))) {
+            node.address_claims.record_exit(member.node_id);
+        }
+        match probed {
             // A rejected handshake still shows that the process is alive.
             Ok(Ok(()) | Err(CallError::HandshakeRejected(_))) => return ProbeOutcome::Alive,
             Ok(Err(error)) if error.is_connection_refused() => return ProbeOutcome::Exited,

@@ -13,6 +13,7 @@
 //!
 //! No openraft type is exposed, and the crate does not depend on the broker. Start at `quorum.rs`.
 
+mod address_claims;
 mod clock;
 mod config;
 mod consensus;
@@ -25,6 +26,7 @@ mod error;
 mod failure_detector;
 mod format_version;
 mod handles;
+mod initial_quorum;
 mod initial_users;
 mod kafka_clients;
 mod leader_lease;
@@ -55,14 +57,16 @@ mod wal;
 #[cfg(test)]
 mod power_loss;
 
+pub use address_claims::{AddressClaims, ClusterView, OpenClaim};
 pub use config::{
     JOINED_FILE, METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRole, PeerAuthn, QuorumConfig,
 };
 pub use data_dir::{format, format_as};
 pub use error::{ProposeError, RaftError};
+pub use initial_quorum::InitialQuorum;
 pub use initial_users::{InitialUser, write_initial_users};
 pub use kafka_clients::{KafkaConnection, KafkaHandler, KafkaSession, KafkaStream};
-pub use membership::first_contact::{ClusterContact, ContactError, contact_cluster};
+pub use membership::first_contact::{ClusterContact, ContactError, confirm_claim, contact_cluster};
 pub use membership::stored_members::{StoredMembers, stored_members};
 pub use metrics::QuorumMetrics;
 pub use quorum::Quorum;

@@ -13,6 +13,7 @@ use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::address_claims::AddressClaims;
 use crate::config::{MultiNodeConfig, QuorumConfig};
 use crate::data_dir::{self, DirectoryLock, OpenedDirectory, run_blocking};
 use crate::data_dir_state::NodeState;
@@ -188,6 +189,16 @@ impl Quorum {
     /// Whether the metadata log, rather than the configured list of nodes, determines the voters.
     pub fn has_dynamic_membership(&self) -> bool {
         is_dynamic(&self.0.handles.membership())
+    }
+
+    /// Whether a node has joined so recently that no replica should move to it yet.
+    pub fn has_node_on_probation(&self) -> bool {
+        self.0.node.as_ref().is_some_and(|node| !node.on_probation(&self.0.handles.membership()).is_empty())
+    }
+
+    /// The handle that this quorum was configured with.
+    pub fn address_claims(&self) -> &AddressClaims {
+        &self.0.config.address_claims
     }
 
     /// The host and port of this node's controller listener; `None` on a single node.

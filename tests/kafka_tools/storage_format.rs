@@ -140,15 +140,6 @@ fn format_uses_directory_id_from_initial_controllers() {
     let nodes: Vec<_> =
         (1..).zip(ids).map(|(id, directory_id)| format!("{id}@localhost:909{id}:{directory_id}")).collect();
     let arguments = format!("-t AAAAAAAAQACAAAAAAAAAAQ -I {}", nodes.join(","));
-    let rejected = format(directory, &arguments);
-    assert!(
-        rejected.code == 1 && rejected.stderr.contains("List all of them in"),
-        "an incomplete controller list is rejected: {rejected:?}"
-    );
-    let file = directory.join("server.properties");
-    let settings = std::fs::read_to_string(&file).unwrap();
-    let servers = "bootstrap.servers=localhost:9091,localhost:9092,localhost:9093\n";
-    std::fs::write(&file, settings.replace("bootstrap.servers=localhost:9093\n", servers)).unwrap();
     let output = format(directory, &arguments);
     assert!(output.code == 0 && output.stdout.contains("Formatting dynamic metadata voter directory"), "{output:?}");
     assert!(

@@ -33,7 +33,9 @@ pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: w
             let image = Arc::clone(&images.borrow_and_update());
             let lowest = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).min();
             let may_act = lowest == Some(cluster.node_id());
-            if may_act && cluster.raise_internal_topic_replication(&image).await {
+            if may_act
+                && (cluster.quorum.has_node_on_probation() || cluster.raise_internal_topic_replication(&image).await)
+            {
                 sleep(BACKOFF).await;
             } else if images.changed().await.is_err() {
                 return;

@@ -1,11 +1,10 @@
-//! Passes join requests from their handler to the task that opens a standalone node's controller listener.
+//! Passes requests from their handlers to the tasks that let a standalone node talk to other nodes.
 
 use std::net::IpAddr;
 
+use protocol::Uuid;
+use raft::MemberAddress;
 use tokio::sync::{Mutex, mpsc, oneshot};
-
-/// The host and port of the controller listener, or the reason why no node can join.
-pub(crate) type JoinResponse = Result<(String, u16), String>;
 
 /// A node's request to join this standalone node.
 pub(crate) struct JoinRequest {
@@ -13,35 +12,48 @@ pub(crate) struct JoinRequest {
     pub(crate) host: String,
     /// The local address of its connection.
     pub(crate) local_ip: IpAddr,
-    pub(crate) respond: oneshot::Sender<JoinResponse>,
 }
+
+/// Each response is the host and port of the controller listener, or the reason why no node can join.
+pub(crate) type JoinRequests = RequestQueue<JoinRequest, Result<(String, u16), String>>;
+
+/// A claim on this standalone node's address, which the claimant's controller listener has to confirm.
+pub(crate) struct UnconfirmedClaim {
+    pub(crate) controller: MemberAddress,
+    pub(crate) challenge: Uuid,
+    /// The local address of the claimant's connection.
+    pub(crate) local_ip: IpAddr,
+}
+
+/// Each response is `None` if the claim was not confirmed, and otherwise says whether the claimant had to authenticate.
+pub(crate) type UnconfirmedClaims = RequestQueue<UnconfirmedClaim, Option<bool>>;
 
 /// A queue of one request. Further handlers wait for their turn.
-pub(crate) struct JoinRequests {
-    sender: mpsc::Sender<JoinRequest>,
-    receiver: Mutex<mpsc::Receiver<JoinRequest>>,
+pub(crate) struct RequestQueue<Q, R> {
+    sender: mpsc::Sender<(Q, oneshot::Sender<R>)>,
+    receiver: Mutex<mpsc::Receiver<(Q, oneshot::Sender<R>)>>,
 }
 
-impl JoinRequests {
-    pub(super) fn new() -> JoinRequests {
+impl<Q, R> RequestQueue<Q, R> {
+    pub(super) fn new() -> RequestQueue<Q, R> {
         let (sender, receiver) = mpsc::channel(1);
-        JoinRequests { sender, receiver: Mutex::new(receiver) }
+        RequestQueue { sender, receiver: Mutex::new(receiver) }
     }
 
     /// Waits for the response to a request.
-    pub(crate) async fn send(&self, host: String, local_ip: IpAddr) -> JoinResponse {
+    pub(crate) async fn send(&self, request: Q) -> R {
         let (respond, response) = oneshot::channel();
         // Cannot fail: this queue owns the receiver.
-        let _ = self.sender.send(JoinRequest { host, local_ip, respond }).await;
+        let _ = self.sender.send((request, respond)).await;
         match response.await {
             Ok(response) => response,
-            // This node is restarting. Closing the connection makes the joining node retry.
+            // This node is restarting. Closing the connection makes the other node retry.
             Err(_) => std::future::pending().await,
         }
     }
 
     /// Waits for the next request.
-    pub(crate) async fn receive(&self) -> JoinRequest {
+    pub(crate) async fn receive(&self) -> (Q, oneshot::Sender<R>) {
         match self.receiver.lock().await.recv().await {
             Some(request) => request,
             None => std::future::pending().await,

@@ -3,6 +3,7 @@
 //! `propose` submits a command to the metadata log and applies the resulting image. `topic_admin.rs` builds the commands
 //! that the broker needs itself, and `declared_topics.rs` those for a topics file.
 
+mod address_claims;
 mod clock_check;
 mod controller_session;
 mod declared_topics;
@@ -22,6 +23,7 @@ mod schemas_topic_guard;
 mod stray_standalone;
 mod token_expiry;
 mod topic_admin;
+mod write_gate;
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -32,7 +34,7 @@ use bytes::Bytes;
 use client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::EnvelopeResponse;
-use raft::{Quorum, QuorumChange};
+use raft::{InitialQuorum, Quorum, QuorumChange};
 use state::cluster::{AclBinding, ApiError, BackupChange, BrokerIncarnation, Command, CommandResult, Image};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -48,22 +50,24 @@ use crate::mutex::lock;
 use crate::partition::Partitions;
 use crate::quota::Quotas;
 use crate::telemetry::Telemetry;
-use join_requests::JoinRequests;
+use join_requests::{JoinRequests, UnconfirmedClaims};
 use metadata_budget::MetadataBudget;
 use peers::Peers;
 use producer_ids::ProducerIds;
+use write_gate::WriteGate;
 
+pub(crate) use address_claims::{claim_addresses_while_starting, fence_stray_standalones};
 pub(crate) use controller_session::ControllerSession;
 pub(crate) use finalization::{finalize_after_delay, raise_metadata_version};
 pub(crate) use internal_topic_replication::replicate_internal_topics;
-pub(crate) use join_requests::JoinRequest;
+pub(crate) use join_requests::{JoinRequest, UnconfirmedClaim};
 pub(crate) use peer_credentials::PeerCredentials;
 pub(crate) use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};
 pub(crate) use random_id::{new_id, random_uuid};
 pub(crate) use replica_automation::automate_replicas;
 pub(crate) use replica_layout::replica_layout;
 pub(crate) use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
-pub(crate) use stray_standalone::{fence_stray_standalones, stored_fence_reason};
+pub(crate) use stray_standalone::{StoredFence, take_stored_fence};
 pub(crate) use token_expiry::remove_expired_tokens;
 pub(crate) use topic_admin::follows_default_factor;
 
@@ -93,6 +97,8 @@ pub(crate) struct Cluster {
     join_requests: JoinRequests,
     /// What the last comparison with the other nodes' clocks found wrong.
     clock_problem: Mutex<Option<String>>,
+    unconfirmed_claims: UnconfirmedClaims,
+    write_gate: WriteGate,
     /// The broker that has claimed this standalone node for its cluster, and the node ID that this address has there.
     fenced_by: watch::Sender<Option<(IpAddr, i32)>>,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
@@ -128,6 +134,8 @@ impl Cluster {
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
             peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_credentials),
             join_requests: JoinRequests::new(),
+            unconfirmed_claims: UnconfirmedClaims::new(),
+            write_gate: WriteGate::new(),
             fenced_by: watch::Sender::new(None),
             last_applied: Mutex::default(),
             applied_images: watch::Sender::new(image),
@@ -191,6 +199,15 @@ impl Cluster {
     /// The requests of nodes that want to join this standalone node.
     pub(crate) fn join_requests(&self) -> &JoinRequests {
         &self.join_requests
+    }
+
+    /// The claims on this standalone node's address that wait to be confirmed.
+    pub(crate) fn unconfirmed_claims(&self) -> &UnconfirmedClaims {
+        &self.unconfirmed_claims
+    }
+
+    pub(crate) fn write_gate(&self) -> &WriteGate {
+        &self.write_gate
     }
 
     /// Has the active controller change the cluster's nodes, and applies the resulting metadata image.
@@ -276,7 +293,8 @@ impl Cluster {
     /// Waits briefly for brokers that are starting at the same time: a topic that is created before they have registered
     /// gets fewer replicas than it should.
     pub(crate) async fn wait_for_brokers(&self) {
-        let expected = self.config_source.expected_brokers();
+        let is_first = self.config_source.initial_quorum == Some(InitialQuorum::Standalone);
+        let expected = self.config_source.expected_brokers().filter(|_| !is_first);
         let required = expected.unwrap_or(usize::try_from(self.config().default_replication_factor).unwrap_or(1));
         let mut images = self.applied_images();
         let all_registered = images.wait_for(|image| image.brokers().count() >= required);

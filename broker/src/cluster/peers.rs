@@ -59,6 +59,12 @@ impl Peers {
         }
     }
 
+    /// Returns a copy without the shared connections.
+    pub(super) fn unshared(&self) -> Peers {
+        let (client_id, listener) = (self.client_id.clone(), self.listener.clone());
+        Peers { client_id, listener, credentials: Arc::clone(&self.credentials), shared: Mutex::default() }
+    }
+
     /// Opens a dedicated connection, for large or slow responses. Resolves the host name on every call.
     ///
     /// # Errors

@@ -96,6 +96,9 @@ impl Cluster {
                 .await
                 .map_err(|reason| format!("cannot drain the departing brokers: {reason}"));
         }
+        if self.quorum.has_node_on_probation() {
+            return Ok(Step::Busy);
+        }
         let raised = self.raise_default_factors(image).await;
         match raised.map_err(|reason| format!("cannot raise topics to default.replication.factor: {reason}"))? {
             Step::Busy => Ok(Step::Busy),

@@ -1,166 +1,48 @@
-//! Stops a standalone node that runs at the address of one of this cluster's brokers.
+//! Decides what a standalone node does when a cluster claims its address (`address_claims.rs`).
 //!
-//! The first node of a cluster that grew by `--join` has no setting that names the cluster. If its data directory is lost,
-//! or restored from before the cluster grew, it starts standalone, and clients that bootstrap from it would write to a
-//! separate cluster. So does a joined node that is started without its directory and without `--join`. The other brokers
-//! therefore keep checking the addresses of brokers that are down.
-//!
-//! The standalone node decides whether it stops, from its own data directory. Anything in the request is public, apart from
-//! the proof of the cluster secret.
+//! Anything in a claim is public, so it counts only with a proof of the cluster secret, or if the claimant's controller
+//! listener confirms it. Where nodes do not authenticate, any host can pose as one. Its claim stops only a node that has just
+//! started and acknowledged nothing. Otherwise it suspends writes while it is repeated, which any client of such an open
+//! broker can also do by changing a setting.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
-use client::{ClientError, Connection};
-use protocol::messages::MetadataRequest;
 use protocol::messages::fence_standalone::{FenceStandaloneRequest, FenceStandaloneResponse};
 use protocol::{ErrorCode, Uuid};
+use raft::MemberAddress;
 use security::HmacAlgorithm;
-use state::cluster::{BrokerRegistration, Image};
 use storage::{Disk, OsDisk, file_io};
-use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tracing::{error, warn};
 
-use super::Cluster;
+use super::{Cluster, UnconfirmedClaim};
 use crate::clock::wall_ms;
+use crate::config::BrokerConfig;
 
 /// The file that keeps a fenced node from starting standalone again, for example under a supervisor.
 const FENCED_FILE: &str = "ottla-fenced";
+/// The end of that file. The previous release lacks it, and wrote the file at any client's request.
+const CHECKED_SUFFIX: &str = "\nThe claim was checked.\n";
 /// The file with which an operator overrules the fence.
 const UNFENCED_FILE: &str = "ottla-unfenced";
 /// A node that has been standalone for longer may be unrelated to the cluster, so only an operator may stop it.
 const STRAY_AGE_MAX_MS: u64 = 60 * 60 * 1000;
-/// Short, because the stray node accepts writes until it is found.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The interval for checks that every broker makes, or that a running node has to answer.
-const SLOW_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
-const ERROR_INTERVAL: Duration = Duration::from_secs(60);
-
-/// What runs at a broker's address.
-enum Occupant {
-    Member,
-    /// A standalone node, which is now stopping.
-    Fenced,
-    /// A node outside this cluster, with the reason why it keeps running.
-    Foreign(String),
-}
-
-/// Checks the addresses of brokers that are down, until `stop` changes.
-pub(crate) async fn fence_stray_standalones(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let (mut images, mut next_checks, mut next_errors) = (cluster.applied_images(), HashMap::new(), HashMap::new());
-    let is_due = |times: &HashMap<i32, Instant>, id: i32| times.get(&id).is_none_or(|time| *time <= Instant::now());
-    let work = async {
-        loop {
-            let image = Arc::clone(&images.borrow_and_update());
-            let (suspects, interval) = cluster.suspect_brokers(&image);
-            for broker in &suspects {
-                let broker_id = broker.broker_id;
-                if !is_due(&next_checks, broker_id) {
-                    continue;
-                }
-                // An error is the normal case: the broker is down or starting.
-                let Ok(Ok(occupant)) = timeout(CHECK_TIMEOUT, check(&cluster, &image, broker)).await else { continue };
-                next_checks.insert(broker_id, Instant::now() + SLOW_CHECK_INTERVAL);
-                match occupant {
-                    Occupant::Fenced => warn!(
-                        broker_id,
-                        "broker has started standalone with a new or old data directory, and was stopped; start it with --join"
-                    ),
-                    Occupant::Foreign(reason) if is_due(&next_errors, broker_id) => {
-                        next_errors.insert(broker_id, Instant::now() + ERROR_INTERVAL);
-                        error!(
-                            broker_id,
-                            reason,
-                            "another cluster answers at this broker's address, and clients may write to it by mistake; \
-                             stop that node, or remove the broker with `ottla cluster remove`"
-                        );
-                    }
-                    Occupant::Member | Occupant::Foreign(_) => {}
-                }
-            }
-            if !suspects.is_empty() {
-                sleep(interval).await;
-            } else if let Ok(Err(_)) = timeout(interval, images.changed()).await {
-                return;
-            }
-        }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stop.changed() => {}
-    }
-}
-
-async fn check(cluster: &Cluster, image: &Image, broker: &BrokerRegistration) -> Result<Occupant, ClientError> {
-    let connection = cluster.peers.connect_to_address_of(image, broker.broker_id).await?;
-    let metadata = connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await?;
-    // A standalone node has this cluster's ID if it was restored from a backup, or if its settings name that ID.
-    let has_same_id = metadata.cluster_id.as_deref() == Some(cluster.quorum.cluster_id());
-    if metadata.brokers.len() != 1 {
-        return Ok(if has_same_id { Occupant::Member } else { Occupant::Foreign("it is not standalone".to_owned()) });
-    }
-    Ok(match request_fence(cluster, &connection, broker).await {
-        Ok(response) if response.error_code == ErrorCode::NONE => Occupant::Fenced,
-        Ok(response) if has_same_id && response.error_code == ErrorCode::INVALID_REQUEST => Occupant::Member,
-        Ok(response) => Occupant::Foreign(response.error_message.unwrap_or_else(|| response.error_code.to_string())),
-        Err(error) if has_same_id => return Err(error),
-        // The node may be no Ottla at all.
-        Err(error) => Occupant::Foreign(error.to_string()),
-    })
-}
-
-async fn request_fence(
-    cluster: &Cluster,
-    connection: &Connection,
-    broker: &BrokerRegistration,
-) -> Result<FenceStandaloneResponse, ClientError> {
-    let mut request = FenceStandaloneRequest {
-        node_id: broker.broker_id,
-        directory_id: broker.directory_id,
-        recovery_id: cluster.quorum.recovery_id().to_owned(),
-        ..Default::default()
-    };
-    let response = connection.send_version(&request, 0).await?;
-    let Some(secret) = cluster.config().peer_secret().filter(|_| !response.challenge.is_zero()) else {
-        return Ok(response);
-    };
-    request.proof = HmacAlgorithm::Sha512.sign(&secret, &proof_message(response.challenge)).into();
-    connection.send_version(&request, 0).await
-}
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The prefix makes the proof useless wherever else the cluster secret is the key.
-fn proof_message(challenge: Uuid) -> Vec<u8> {
+pub(super) fn proof_message(challenge: Uuid) -> Vec<u8> {
     [b"FenceStandalone".as_slice(), &challenge.0].concat()
 }
 
 impl Cluster {
-    /// Returns the brokers whose addresses this broker checks, and the time until the next check.
-    fn suspect_brokers<'a>(&self, image: &'a Image) -> (Vec<&'a Arc<BrokerRegistration>>, Duration) {
-        let (alive, fenced): (Vec<_>, Vec<_>) = image.brokers().partition(|broker| image.is_alive(broker.broker_id));
-        let rank = alive.iter().position(|broker| broker.broker_id == self.node_id());
-        match rank.filter(|_| self.quorum.has_dynamic_membership()) {
-            // Without a majority of the voters, no controller fences the brokers that are down.
-            Some(_) if !self.partitions.has_lease() => {
-                let voters = self.quorum.status().voters;
-                let is_other_voter = |id: i32| id != self.node_id() && voters.iter().any(|voter| voter.node_id == id);
-                (image.brokers().filter(|broker| is_other_voter(broker.broker_id)).collect(), SLOW_CHECK_INTERVAL)
-            }
-            Some(0) if !fenced.is_empty() => (fenced, CHECK_INTERVAL),
-            _ => (Vec::new(), SLOW_CHECK_INTERVAL),
-        }
-    }
-
-    /// Makes this node stop if it is a stray copy of the broker that `request` describes.
+    /// Keeps this node from accepting writes if it is a stray copy of the broker that `request` describes.
     pub(crate) async fn fence_standalone(
         &self,
         request: FenceStandaloneRequest,
         peer: IpAddr,
+        local_ip: IpAddr,
     ) -> FenceStandaloneResponse {
         let refusal = |error_code, reason: &str| FenceStandaloneResponse {
             error_code,
@@ -170,19 +52,45 @@ impl Cluster {
         if !self.quorum.is_single_node() {
             return refusal(ErrorCode::INVALID_REQUEST, "it is not standalone");
         }
-        // A SASL login cannot serve as the proof, because the inter-broker listener may have no SASL.
-        let secret = self.config().peer_secret();
-        let challenge = self.image().broker(self.node_id()).map(|own| own.incarnation_id).unwrap_or_default();
-        let is_proven = |secret| HmacAlgorithm::Sha512.verify(secret, &proof_message(challenge), &request.proof);
-        if !secret.as_ref().is_none_or(is_proven) {
-            let reason = "it requires a proof of its ottla.cluster.secret";
-            return FenceStandaloneResponse { challenge, ..refusal(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, reason) };
-        }
-        if let Some(reason) = self.reason_to_keep_running(&request, secret.is_some()).await {
+        // Rule out what no claimant can change first, so that most nodes never connect anywhere at a client's request.
+        if let Some(reason) = self.reason_to_keep_running(&request, true).await {
             return refusal(ErrorCode::POLICY_VIOLATION, reason);
         }
-        self.fenced_by.send_replace(Some((peer, request.node_id)));
+        self.write_gate.on_unchecked_claim();
+        let challenge = self.image().broker(self.node_id()).map(|own| own.incarnation_id).unwrap_or_default();
+        let Some(is_authenticated) = self.check_claim(&request, challenge, local_ip).await else {
+            let reason = "it requires a proof of its ottla.cluster.secret or, without one, a confirmation by a node with the \
+                          same security settings";
+            return FenceStandaloneResponse { challenge, ..refusal(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, reason) };
+        };
+        if let Some(reason) = self.reason_to_keep_running(&request, is_authenticated).await {
+            return refusal(ErrorCode::POLICY_VIOLATION, reason);
+        }
+        let was_suspended = self.write_gate.is_suspended();
+        if self.write_gate.on_valid_claim(is_authenticated) {
+            self.fenced_by.send_replace(Some((peer, request.node_id)));
+        } else if !was_suspended {
+            let path = self.config().data_dir().join(UNFENCED_FILE);
+            let problem = stray_message(peer, request.node_id);
+            error!(
+                "writes are suspended: {problem}. To run this node standalone anyway, create the file {}",
+                path.display()
+            );
+        }
         FenceStandaloneResponse::default()
+    }
+
+    /// Returns `None` unless a node has made the claim, and otherwise whether that node had to authenticate.
+    async fn check_claim(&self, request: &FenceStandaloneRequest, challenge: Uuid, local_ip: IpAddr) -> Option<bool> {
+        // A SASL login cannot serve as the proof, because the inter-broker listener may have no SASL.
+        let secret = self.config().peer_secret();
+        if let Some(secret) = secret {
+            return HmacAlgorithm::Sha512.verify(&secret, &proof_message(challenge), &request.proof).then_some(true);
+        }
+        let host = Some(request.controller_host.clone()).filter(|host| !host.is_empty())?;
+        let controller = MemberAddress { node_id: None, host, port: request.controller_port };
+        let claim = UnconfirmedClaim { controller, challenge, local_ip: local_ip.to_canonical() };
+        timeout(CONFIRMATION_TIMEOUT, self.unconfirmed_claims.send(claim)).await.ok()?
     }
 
     async fn reason_to_keep_running(
@@ -202,15 +110,16 @@ impl Cluster {
         };
         let (formatted_ms, is_overruled) = spawn_blocking(read_files).await.unwrap_or_default();
         if is_overruled {
+            self.write_gate.resume();
             return Some("an operator has overruled the fence");
         }
         let is_restored = request.directory_id == self.quorum.directory_id();
         // The files of a restored directory are old, and so may be those of one that was formatted ahead of its first run.
-        let age_ms = match is_restored || self.incarnation.broker_epoch == 0 {
+        let age_ms = match is_restored || self.incarnation.broker_epoch == 0 || self.config_source.had_unchecked_fence {
             true => self.partitions.clock().monotonic_ms(),
             false => formatted_ms.map_or(u64::MAX, |formatted_ms| wall_ms().abs_diff(formatted_ms)),
         };
-        let is_stray = age_ms <= STRAY_AGE_MAX_MS || is_restored && is_authenticated;
+        let is_stray = age_ms <= STRAY_AGE_MAX_MS || is_restored && is_authenticated || self.write_gate.is_suspended();
         (!is_stray).then_some("it has been standalone for more than an hour")
     }
 
@@ -220,15 +129,11 @@ impl Cluster {
         let Some((peer, node_id)) = claim else { return std::future::pending().await };
         let path = self.config().data_dir().join(FENCED_FILE);
         let reason = format!(
-            "this node has the address of broker {node_id} of the cluster that runs at {}, but its data directory is new or \
-             from before that cluster formed. Keep the directory: it has any records that clients wrote here. To rejoin, \
-             start the node with another, empty data directory, node.id={node_id} and --join; if that cluster has lost its \
-             majority, recover it first with `ottla cluster recover`. To run this node standalone anyway, rename {} to \
-             {UNFENCED_FILE} and start it again",
-            peer.to_canonical(),
+            "{}. To run this node standalone anyway, rename {} to {UNFENCED_FILE} and start it again",
+            stray_message(peer, node_id),
             path.display()
         );
-        let content = reason.clone();
+        let content = format!("{reason}{CHECKED_SUFFIX}");
         let written = spawn_blocking(move || file_io::write_file(&OsDisk, &path, content.as_bytes())).await;
         if let Ok(Err(error)) = written {
             error!(%error, "failed to record that this node is fenced");
@@ -237,8 +142,35 @@ impl Cluster {
     }
 }
 
-/// Returns why the node that owns `data_dir` was fenced, if it was. Blocks on I/O.
-pub(crate) fn stored_fence_reason(data_dir: &Path) -> std::io::Result<Option<String>> {
-    let content = file_io::read_file(&OsDisk, &data_dir.join(FENCED_FILE))?;
-    Ok(content.map(|content| String::from_utf8_lossy(&content).into_owned()))
+fn stray_message(peer: IpAddr, node_id: i32) -> String {
+    format!(
+        "this node has the address of broker {node_id} of the cluster that runs at {}, but its data directory is new or from \
+         before that cluster formed. Keep the directory: it has any records that clients wrote here. To rejoin, start the node \
+         with another, empty data directory, node.id={node_id} and --join; if that cluster has lost its majority, recover it \
+         first with `ottla cluster recover`",
+        peer.to_canonical()
+    )
+}
+
+/// What the data directory says about an earlier claim.
+pub(crate) enum StoredFence {
+    None,
+    /// The node must not start, for this reason.
+    Valid(String),
+    /// A client may have caused the fence, which was therefore removed. A cluster has to claim the address again.
+    Removed,
+}
+
+/// Reads the fence of a starting node. Blocks on I/O.
+pub(crate) fn take_stored_fence(config: &BrokerConfig) -> std::io::Result<StoredFence> {
+    let path = config.data_dir().join(FENCED_FILE);
+    let Some(content) = file_io::read_file(&OsDisk, &path)? else { return Ok(StoredFence::None) };
+    let content = String::from_utf8_lossy(&content);
+    // With a secret, the previous release required a proof too.
+    if let Some(reason) = content.strip_suffix(CHECKED_SUFFIX).or(config.peer_secret().map(|_| &*content)) {
+        return Ok(StoredFence::Valid(reason.to_owned()));
+    }
+    warn!(path = %path.display(), "removing a fence that the previous release did not check, because a client may have caused it");
+    file_io::remove_if_exists(&OsDisk, &path)?;
+    Ok(StoredFence::Removed)
 }

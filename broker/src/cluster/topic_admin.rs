@@ -148,10 +148,15 @@ impl Cluster {
     /// topic. `key` names the setting that `requested` came from, if any.
     ///
     /// In a multi-node cluster, fenced brokers count too. Otherwise a broker that starts slightly late would never get
-    /// its replicas.
+    /// its replicas. An observer that has joined and left without getting any does not count, because it may never return.
     fn cap_replication_factor(&self, image: &Image, requested: i16, key: Option<&str>) -> i16 {
         let usable = image.brokers().filter(|broker| image.accepts_replicas(broker.broker_id));
-        let brokers = usable.filter(|broker| !(broker.fenced && self.quorum.is_single_node())).count();
+        let has_vanished = |id: i32| {
+            let is_observer = self.quorum.status().observers.iter().any(|observer| observer.node_id == id);
+            is_observer && self.quorum.has_dynamic_membership() && !image.has_replicas(id)
+        };
+        let is_gone = |id: i32| self.quorum.is_single_node() || has_vanished(id);
+        let brokers = usable.filter(|broker| !(broker.fenced && is_gone(broker.broker_id))).count();
         // Clearing `key` suppresses the warning below. Do so if the user did not set the key and the number of brokers
         // is not known in advance, because the default replication factor is then meant only as an upper bound.
         let key =

@@ -94,6 +94,7 @@ impl ConfigSource {
         let mut raw_settings = loader.merge_sources(input);
         loader.problems.extend(image_security_env::translate(&mut raw_settings, &mut loader.config));
         loader.take_initial_topics(&mut raw_settings);
+        loader.config.has_zookeeper = raw_settings.get("zookeeper.connect").is_some_and(|set| !set.value.is_empty());
         let listeners = known_listener_names(&raw_settings);
         for (name, setting) in raw_settings {
             match per_listener::canonical_name(&name, &listeners) {

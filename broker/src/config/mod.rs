@@ -13,6 +13,7 @@ mod kafka_samples_tests;
 mod keys;
 mod load;
 mod memory_limits;
+mod new_cluster;
 mod node_identity;
 mod resolved;
 mod security;

@@ -55,6 +55,8 @@ struct IdentityHints<'a> {
     port: Option<u16>,
     /// The host of the controller listener, as configured.
     host: &'a str,
+    /// The advertised listeners.
+    advertised: &'a [Listener],
 }
 
 impl ConfigSource {
@@ -68,7 +70,9 @@ impl ConfigSource {
         let Some(membership) = &config.membership else { return Ok(self) };
         let id = || Some(config.node_id);
         let listener = membership.listeners.first();
+        let advertised = self.endpoints("advertised.listeners");
         let hints = IdentityHints {
+            advertised: &advertised,
             node_id: if config.has_node_id { id() } else { None },
             stored_id: stored_id(config.data_dir()),
             port: listener.map(|listener| listener.port),
@@ -117,17 +121,18 @@ impl ConfigSource {
     /// Whether the only entry of the controller list names this node. A malformed entry counts as this node. May block
     /// on DNS.
     fn lists_itself(&self, config: &BrokerConfig) -> bool {
+        if self.has_shared_name {
+            return false;
+        }
         let Some((key, entries)) = self.controller_list() else { return true };
         let Ok(entry) = parse_node(&entries[0], key == VOTERS_KEY) else { return true };
         if entry.node_id.is_some_and(|id| !config.has_node_id || id == config.node_id) {
             return true;
         }
         let names = self.controller_names();
-        let endpoints =
-            |key: &str| self.get(key).map(|setting| listeners::endpoints(&setting.value)).unwrap_or_default();
         let is_controller = |listener: &&Listener| listeners::contains_name(&names, &listener.name);
         let is_entry = |listener: &Listener| listener.host.eq_ignore_ascii_case(&entry.host);
-        let (bound, advertised) = (endpoints("listeners"), endpoints("advertised.listeners"));
+        let (bound, advertised) = (self.endpoints("listeners"), self.endpoints("advertised.listeners"));
         if advertised.iter().filter(is_controller).any(|listener| is_entry(listener) && listener.port == entry.port) {
             return true;
         }
@@ -197,6 +202,10 @@ fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &L
     let all_loopback = membership.nodes.iter().all(|node| is_loopback(&node.host));
     let is_routable = |host: &&str| !is_wildcard(host) && (all_loopback || !is_loopback(host));
     let bound = membership.listeners.first().or(inter_broker).map(|listener| &*listener.host).filter(is_routable);
+    // A shared name may stand for loopback addresses, and a listener that is bound to one address has no other.
+    let is_shared = config.layers.source().has_shared_name;
+    let controller_host = membership.listeners.first().map(|listener| &*listener.host);
+    let bound = bound.or(controller_host.filter(|host| is_shared && !is_wildcard(host)));
     let bound = bound.or(all_loopback.then_some("localhost"));
     // Without TLS, prefer the bound address: the advertised name may belong to a proxy or the Docker host, which
     // forward only the client port. With TLS, prefer the advertised name, because certificates are verified against the
@@ -208,7 +217,8 @@ fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &L
     let advertised_host = name.map(str::to_owned).or_else(|| own_address(membership, machine.name));
     // Bind an ephemeral port instead of the listed controller port if another listener uses that port, or if a listed
     // controller runs on this machine. That controller needs the port, and may start later.
-    let is_port_taken = membership.nodes.iter().any(|node| (machine.owns_host)(&node.host))
+    // A shared name may stand for this very node, which the others then expect on that port.
+    let is_port_taken = !is_shared && membership.nodes.iter().any(|node| (machine.owns_host)(&node.host))
         || config.listeners.iter().any(|listener| listener.port == first.port);
     UnlistedEndpoint {
         bind_host: bound.unwrap_or_default().to_owned(),
@@ -231,11 +241,11 @@ fn own_address(membership: &Membership, hostname: &str) -> Option<String> {
     routed.chain(named).find(|address| !address.is_loopback()).map(|address| address.to_string())
 }
 
-fn hostname() -> String {
+pub(super) fn hostname() -> String {
     std::fs::read_to_string(HOSTNAME_FILE).unwrap_or_default().trim().to_owned()
 }
 
-fn resolve_host(host: &str) -> Vec<IpAddr> {
+pub(super) fn resolve_host(host: &str) -> Vec<IpAddr> {
     (host, 0).to_socket_addrs().map(|all| all.map(|address| address.ip()).collect()).unwrap_or_default()
 }
 
@@ -284,6 +294,11 @@ fn own_index(nodes: &[MemberAddress], hints: IdentityHints<'_>, machine: &LocalM
     }
     let mut candidates = indexes_matching(&|node| is_same_host_name(&node.host, machine.name));
     if candidates.is_empty() {
+        // Prefer the settings to DNS, which may still give this machine's address to another node's name.
+        let is_advertised = |host: &str| hints.advertised.iter().any(|own| own.host.eq_ignore_ascii_case(host));
+        candidates = indexes_matching(&|node| !is_loopback(&node.host) && is_advertised(&node.host));
+    }
+    if candidates.is_empty() {
         candidates = indexes_matching(&|node| (machine.owns_host)(&node.host));
     }
     if let [only] = candidates[..] {
@@ -298,7 +313,7 @@ fn own_index(nodes: &[MemberAddress], hints: IdentityHints<'_>, machine: &LocalM
 }
 
 /// Whether `host` and `name` are the same host name, ignoring domains.
-fn is_same_host_name(host: &str, name: &str) -> bool {
+pub(super) fn is_same_host_name(host: &str, name: &str) -> bool {
     let first_label = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
     let is_address = host.parse::<IpAddr>().is_ok();
     !is_address && !name.is_empty() && first_label(host) == first_label(name)
@@ -416,7 +431,7 @@ mod tests {
     #[test]
     fn nodes_with_one_port_are_distinguished_by_address_or_id() {
         let list = "10.0.0.2,localhost,two.example";
-        let hints = |node_id, host| IdentityHints { node_id, stored_id: None, port: Some(9093), host };
+        let hints = |node_id, host| IdentityHints { node_id, port: Some(9093), host, ..IdentityHints::default() };
         assert_eq!(identify_with(list, hints(None, "Two.Example"), "x"), identity(3, "two.example:9093"));
         assert_eq!(identify_with(list, hints(Some(1), "localhost"), "x"), identity(1, "localhost:9093"));
         assert_eq!(identify_with(list, hints(Some(2), "127.0.0.1"), "x"), identity(2, "localhost:9093"));

@@ -9,5 +9,9 @@ pub(crate) async fn handle(context: Context, request: FenceStandaloneRequest) ->
     if let Err(denied) = context.check_cluster(Operation::ClusterAction) {
         return FenceStandaloneResponse { error_code: denied.error, ..Default::default() };
     }
-    context.broker.cluster().fence_standalone(request, context.connection.peer.ip()).await
+    context
+        .broker
+        .cluster()
+        .fence_standalone(request, context.connection.peer.ip(), context.connection.local.ip())
+        .await
 }

@@ -9,6 +9,7 @@ use state::acl::Operation;
 use state::cluster::ApiError;
 use tracing::warn;
 
+use crate::cluster::JoinRequest;
 use crate::context::Context;
 
 pub(crate) async fn handle(context: Context, request: PrepareJoinRequest) -> PrepareJoinResponse {
@@ -28,7 +29,9 @@ async fn controller_address(context: &Context, request: PrepareJoinRequest) -> R
     let local_ip = context.connection.local.ip().to_canonical();
     let (host, port) = match cluster.quorum().controller_address() {
         Some(address) => address,
-        None => cluster.join_requests().send(request.host, local_ip).await.map_err(invalid_config)?,
+        None => {
+            cluster.join_requests().send(JoinRequest { host: request.host, local_ip }).await.map_err(invalid_config)?
+        }
     };
     if is_loopback_host(&host) && !local_ip.is_loopback() {
         return Err(invalid_config(format!(

@@ -188,6 +188,7 @@ impl SchemaRegistry {
         raw_request: &RawRequest,
         caller: Caller<'_>,
     ) -> Result<Response, ErrorCode> {
+        self.cluster.write_gate().pass().await.then_some(()).ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
         let image = self.cluster.image();
         let topic = image.topic(SCHEMAS_TOPIC).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         let partition = self.cluster.partitions().leader_by_id(topic.id, 0)?;

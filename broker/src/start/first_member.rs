@@ -11,20 +11,29 @@ use std::sync::Arc;
 use raft::{KafkaHandler, MultiNodeConfig, PeerAuthn};
 use tracing::{error, info};
 
+use super::claim_confirmation::confirm_claims;
 use super::ports::bind_controllers;
 use super::standalone_or_cluster::{blocking, identify_local_node, resolve};
 use super::{BrokerError, member_marker, prepare_certificates};
 use crate::cluster::{Cluster, JoinRequest};
-use crate::config::{BrokerConfig, ConfigSource, member_address};
+use crate::config::{BrokerConfig, ConfigSource, Membership, member_address};
 
 /// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
 /// cluster member. A node whose controller list names only itself (`is_listed`) listens from the start. Any other node
 /// listens once it gets a PrepareJoin request. `serve_kafka` sets up the controller listener's Kafka clients.
+/// Meanwhile, claims on this node's address are confirmed.
 pub(super) async fn wait_for_joiner(
     cluster: &Cluster,
     is_listed: bool,
     serve_kafka: impl Fn(Arc<BrokerConfig>, &KafkaHandler),
 ) {
+    tokio::select! {
+        () = admit_joiner(cluster, is_listed, serve_kafka) => {}
+        () = confirm_claims(cluster, is_listed) => {}
+    }
+}
+
+async fn admit_joiner(cluster: &Cluster, is_listed: bool, serve_kafka: impl Fn(Arc<BrokerConfig>, &KafkaHandler)) {
     let (source, requests) = (cluster.config_source(), cluster.join_requests());
     let has_observers = !cluster.quorum().status().observers.is_empty();
     let mut opened = None;
@@ -40,7 +49,7 @@ pub(super) async fn wait_for_joiner(
         if let Some(opened) = opened.take() {
             break opened;
         }
-        let JoinRequest { host, local_ip, respond } = requests.receive().await;
+        let (JoinRequest { host, local_ip }, respond) = requests.receive().await;
         let result =
             async { open_controller_listener(with_own_list(source, is_listed, host, local_ip).await?).await }.await;
         let address = result.as_ref().map(|(_, multi_node)| multi_node.advertised.clone());
@@ -55,7 +64,7 @@ pub(super) async fn wait_for_joiner(
     let contacted = loop {
         tokio::select! {
             contacted = &mut contacted => break contacted,
-            request = requests.receive() => drop(request.respond.send(Ok(advertised.clone()))),
+            (_, respond) = requests.receive() => drop(respond.send(Ok(advertised.clone()))),
         }
     };
     match contacted {
@@ -65,7 +74,7 @@ pub(super) async fn wait_for_joiner(
 }
 
 /// Returns the settings with a controller list that names only this node.
-async fn with_own_list(
+pub(super) async fn with_own_list(
     source: &ConfigSource,
     is_listed: bool,
     host: String,
@@ -80,15 +89,24 @@ async fn with_own_list(
     blocking(move || source.with_own_address(&address)).await?.map_err(BrokerError::Config)
 }
 
-async fn open_controller_listener(source: ConfigSource) -> Result<(BrokerConfig, MultiNodeConfig), BrokerError> {
+/// Returns the configuration that this node would have as a cluster member.
+///
+/// # Errors
+/// If any host could then pose as a node, although clients have to authenticate.
+pub(super) async fn member_config(source: ConfigSource) -> Result<(BrokerConfig, Arc<Membership>), BrokerError> {
     let config = resolve(&identify_local_node(source.into_member()).await?)?;
-    let Some(membership) = config.membership.as_deref().filter(|_| config.peer_check() != PeerAuthn::Address) else {
-        return Err(BrokerError::Config(
+    match config.membership.clone().filter(|_| config.peer_check() != PeerAuthn::Address) {
+        Some(membership) => Ok((config, membership)),
+        None => Err(BrokerError::Config(
             "clients must authenticate and nodes would not, so the controller listener stays closed; set \
              ottla.cluster.secret to the same value on every node"
                 .to_owned(),
-        ));
-    };
+        )),
+    }
+}
+
+async fn open_controller_listener(source: ConfigSource) -> Result<(BrokerConfig, MultiNodeConfig), BrokerError> {
+    let (config, membership) = member_config(source).await?;
     let membership = membership.with_loopback_listeners_if_local(&config.listeners);
     let multi_node = bind_controllers(&config, &membership, &prepare_certificates(&config).await?)?;
     Ok((config, multi_node))

@@ -55,7 +55,10 @@ pub(super) fn bind_controllers(
             sockets.push(socket.into_std()?);
         }
         let host = || membership.quorum_host().to_owned();
-        first_endpoint.get_or_insert_with(|| listener.advertised.unwrap_or_else(|| (host(), address.port())));
+        // A name for all controllers is no address for this one.
+        let is_shared = |host: &str| config.layers.source().has_shared_name && membership.nodes[0].host == host;
+        let advertised = listener.advertised.filter(|(host, _)| !is_shared(host));
+        first_endpoint.get_or_insert_with(|| advertised.unwrap_or_else(|| (host(), address.port())));
     }
     let own = membership.own_node.as_ref().map(|own| (own.host.clone(), own.port));
     let advertised =

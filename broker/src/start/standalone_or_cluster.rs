@@ -2,16 +2,22 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
-use raft::{JOINED_FILE, PeerAuthn, RaftError, StoredMembers};
+use raft::{InitialQuorum, JOINED_FILE, METADATA_DIR, MemberAddress, PeerAuthn, RaftError, StoredMembers};
 use state::cluster::Image;
 use storage::{LogDir, OsDisk};
 use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{BrokerError, join, member_marker};
-use crate::cluster::stored_fence_reason;
+use crate::cluster::{StoredFence, take_stored_fence};
 use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
+
+/// How long a member waits for its own name to resolve to this machine. DNS follows a new address with a delay.
+const OWN_NAME_TIMEOUT: Duration = Duration::from_secs(60);
+const OWN_NAME_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The settings that a node starts with.
 pub(super) struct StartupMode {
@@ -33,24 +39,44 @@ pub(super) async fn choose(
     }
 }
 
-/// Reads the metadata log only if the node is broker-only or
-/// controller-only, it has `ottla.join`, its controller list names only another node, or another node has requested to join it.
-async fn choose_mode(source: ConfigSource) -> Result<StartupMode, BrokerError> {
+/// Reads the metadata log only if the node is broker-only or controller-only, it has `ottla.join`, the only entry of its
+/// controller list may name another node, or another node has requested to join it.
+async fn choose_mode(mut source: ConfigSource) -> Result<StartupMode, BrokerError> {
     let config = resolve(&source)?;
-    if let Some(reason) = stored_fence_reason(config.data_dir())? {
-        return Err(BrokerError::Rejected(reason));
+    match take_stored_fence(&config)? {
+        StoredFence::Valid(reason) => return Err(BrokerError::Rejected(reason)),
+        StoredFence::Removed => source.had_unchecked_fence = true,
+        StoredFence::None => {}
+    }
+    let initial_quorum = InitialQuorum::read(&OsDisk, config.data_dir())?;
+    let has_log = match initial_quorum {
+        None | Some(InitialQuorum::Standalone) => config.data_dir().join(METADATA_DIR).exists(),
+        // Such a node creates an empty log while it waits for the others.
+        Some(_) => !matches!(read_stored_members(&config).await, Ok(None)),
+    };
+    let source = source.with_initial_quorum(initial_quorum, has_log);
+    let (mut source, config, shared_name) = blocking(move || {
+        let shared_name = source.shared_name(&config);
+        (source, config, shared_name)
+    })
+    .await?;
+    if let Some(name) = shared_name {
+        source.has_shared_name = !has_served_as(&config, &name).await?;
     }
     let (source, config, layout) = blocking(move || {
         let layout = source.layout(&config);
         (source, config, layout)
     })
     .await?;
+    if matches!(layout, ClusterLayout::Single | ClusterLayout::OnlyVoter)
+        && !has_log
+        && let Some(reason) = source.reason_not_to_bootstrap(&config)
+    {
+        return Err(BrokerError::Config(reason));
+    }
     let source = match layout {
-        ClusterLayout::Single => match member_marker::stored_address(config.data_dir())? {
-            Some(address) => {
-                let source = blocking(move || source.with_own_address(&address)).await?.map_err(BrokerError::Config)?;
-                reconcile(source, &config, ClusterLayout::OnlyVoter).await?
-            }
+        ClusterLayout::Single => match with_stored_address(&source, &config).await? {
+            Some(source) => reconcile(source, &config, ClusterLayout::OnlyVoter).await?,
             None => return Ok(StartupMode { source, config, is_only_voter: false }),
         },
         ClusterLayout::OnlyVoter if !config.data_dir().join(JOINED_FILE).exists() => {
@@ -76,15 +102,61 @@ async fn choose_mode(source: ConfigSource) -> Result<StartupMode, BrokerError> {
     Ok(StartupMode { source, config, is_only_voter: false })
 }
 
+async fn read_stored_members(config: &BrokerConfig) -> Result<Option<StoredMembers>, RaftError> {
+    let mut quorum = config.quorum(None);
+    quorum.node_id = config.configured_or_stored_node_id();
+    raft::stored_members(quorum).await
+}
+
+/// Whether the data directory has served standalone, or as the member at `name`. The name is then this node's own.
+async fn has_served_as(config: &BrokerConfig, name: &MemberAddress) -> Result<bool, BrokerError> {
+    let stored = match read_stored_members(config).await {
+        Err(RaftError::Corrupt { .. }) => None,
+        stored => stored?,
+    };
+    let is_at_name = |stored: &StoredMembers| stored.own_address == Some((name.host.clone(), name.port));
+    Ok(stored.is_some_and(|stored| stored.is_standalone || is_at_name(&stored))
+        || config.data_dir().join(JOINED_FILE).exists())
+}
+
+/// Returns the settings of a node without a controller list that has become a member, or `None` if it is standalone.
+async fn with_stored_address(
+    source: &ConfigSource,
+    config: &BrokerConfig,
+) -> Result<Option<ConfigSource>, BrokerError> {
+    let Some(address) = member_marker::stored_address(config.data_dir())? else { return Ok(None) };
+    let attempt = || {
+        let (source, address) = (source.clone(), address.clone());
+        blocking(move || source.with_own_address(&address))
+    };
+    let problem = match attempt().await? {
+        Ok(source) => return Ok(Some(source)),
+        Err(problem) => problem,
+    };
+    // Any client can make a node record its address. If no other node has stayed, nothing depends on that address.
+    let is_alone = |stored: StoredMembers| stored.voters.len() + stored.observers.len() == 1;
+    if read_stored_members(config).await.is_ok_and(|stored| stored.is_some_and(is_alone)) {
+        return Ok(None);
+    }
+    if address.parse::<std::net::SocketAddr>().is_err() {
+        warn!("waiting for DNS to give this node's name to this machine: {problem}");
+        let deadline = Instant::now() + OWN_NAME_TIMEOUT;
+        while Instant::now() < deadline {
+            sleep(OWN_NAME_POLL_INTERVAL).await;
+            if let Ok(source) = attempt().await? {
+                return Ok(Some(source));
+            }
+        }
+    }
+    Err(BrokerError::Config(problem))
+}
+
 async fn reconcile(
     source: ConfigSource,
     config: &BrokerConfig,
     layout: ClusterLayout,
 ) -> Result<ConfigSource, BrokerError> {
-    let mut quorum = config.quorum(None);
-    quorum.node_id = config.configured_or_stored_node_id();
-    let node_id = quorum.node_id;
-    let stored = raft::stored_members(quorum).await;
+    let (node_id, stored) = (config.configured_or_stored_node_id(), read_stored_members(config).await);
     let has_log = !matches!(stored, Ok(None));
     let stored: Option<StoredMembers> = match stored {
         // Ignore corruption here. When the quorum starts, it repairs the log from the other members or reports the

@@ -9,7 +9,7 @@ use crate::{ErrorCode, Uuid};
 
 api! {
     /// Stops a standalone node that has lost its membership together with its data directory.
-    FenceStandalone = 10002, versions 0..=0;
+    FenceStandalone = 10002, versions 0..=1;
 
     request FenceStandaloneRequest {
         /// The broker that is registered at this address, and its data directory.
@@ -19,12 +19,15 @@ api! {
         recovery_id: String,
         /// The HMAC of an earlier response's challenge under the cluster secret; empty at first.
         proof: Bytes,
+        /// The sender's controller listener, which confirms the request to a node that has no cluster secret.
+        controller_host: String [since 1],
+        controller_port: u16 [since 1],
     }
 
     response FenceStandaloneResponse {
         error_code: ErrorCode,
         error_message: Option<String> [nullable 0],
-        /// Set if the node requires a proof of the cluster secret.
+        /// Set if the node requires a proof of the cluster secret, or a confirmation.
         challenge: Uuid,
     }
 }

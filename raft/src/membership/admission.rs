@@ -12,7 +12,7 @@ use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
 use crate::types::{LogId, Member, RaftId, generation, is_quorum, log_ids_conflict, node_id};
 use crate::wal::WalPosition;
 
-const RECOVERY_HINT: &str =
+pub(super) const RECOVERY_HINT: &str =
     "if the missing data cannot be restored, run `ottla cluster recover` on the node with the newest data";
 
 /// A node and the state that it reports.

@@ -3,18 +3,21 @@
 //! The node polls the configured nodes and joins the cluster of any node that has a log. A new cluster is bootstrapped
 //! only if all of them report no log and the same voter list. The node with the lowest id then creates the cluster,
 //! with all listed nodes as voters. A node that lost its disk therefore finds the others or waits for them, and never
-//! creates a second cluster.
+//! creates a second cluster. If the list is one DNS name, its addresses are the listed nodes. `kafka-storage format` can
+//! instead tell a node to create the cluster alone, or never.
 //!
 //! Every node persists the cluster id and its directory id before the cluster is created, so a node that restarts
 //! during bootstrap keeps its identity.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::peer_poll::{PollRound, WaitReporter};
 use crate::data_dir;
 use crate::error::RaftError;
+use crate::initial_quorum::InitialQuorum;
 use crate::meta_properties::{MetaProperties, random_uuid};
 use crate::node::Node;
 use crate::transport::connection_pool::CallTarget;
@@ -25,6 +28,9 @@ use crate::wal::WalPosition;
 /// How often a node without a log polls the other nodes while it decides whether to join or create a cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The fewest nodes behind a shared name that create a cluster. DNS may show each node only some of the others, and of up
+/// to five controllers, any two groups of this size have a node in common.
+const SHARED_NAME_NODES_MIN: usize = 3;
 
 /// The bootstrap decision for a node without a log.
 pub(super) enum BootstrapDecision {
@@ -58,10 +64,20 @@ impl Node {
             if let Some(decision) = self.join(&round, &mut wait_reporter).await? {
                 return Ok(decision);
             }
-            if !round.responses.iter().any(|(_, info)| info.has_log)
-                && let Some(decision) = self.bootstrap_cluster(&round, &mut wait_reporter).await?
-            {
-                return Ok(decision);
+            if !round.responses.iter().any(|(_, info)| info.has_log) {
+                let decision = match self.initial_quorum {
+                    Some(InitialQuorum::Standalone) => self.bootstrap_alone(&round, &mut wait_reporter).await?,
+                    Some(InitialQuorum::NoControllers) => {
+                        let reason = "this node was formatted with --no-initial-controllers, so it only joins a cluster: \
+                                      start the node that was formatted with --standalone, or the --initial-controllers";
+                        wait_reporter.reason = Some(reason.to_owned());
+                        None
+                    }
+                    _ => self.bootstrap_cluster(&round, &mut wait_reporter).await?,
+                };
+                if let Some(decision) = decision {
+                    return Ok(decision);
+                }
             }
             wait_reporter.report(&round);
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -115,12 +131,59 @@ impl Node {
         Err("the active controller is changing".to_owned())
     }
 
+    /// Bootstraps a cluster with this node as the only voter, unless a peer is about to do the same.
+    ///
+    /// A node proceeds only if it announced its intent before a poll in which no peer announced one, so two nodes that reach
+    /// each other never both proceed. The node with the higher ID withdraws.
+    async fn bootstrap_alone(
+        &self,
+        round: &PollRound,
+        wait_reporter: &mut WaitReporter,
+    ) -> Result<Option<BootstrapDecision>, RaftError> {
+        let rivals = round.responses.iter().filter(|(_, info)| info.bootstraps_alone);
+        let rival = rivals.map(|(peer, _)| peer.node_id).min();
+        let was_announced = self.bootstraps_alone.swap(rival.is_none_or(|id| id > self.me.node_id), Ordering::SeqCst);
+        if rival.is_some() || !was_announced {
+            wait_reporter.reason = rival.map(|id| format!("node {id} was also formatted with --standalone"));
+            return Ok(None);
+        }
+        let cluster_id = self.cluster_id().cloned().map_or_else(|| random_uuid().map(|id| id.to_string()), Ok)?;
+        self.persist_cluster_id(&cluster_id, 0).await?;
+        Ok(Some(self.bootstrap_with(
+            &cluster_id,
+            round,
+            BTreeMap::from([(raft_id(self.me.node_id, 0), self.me.member())]),
+        )))
+    }
+
+    fn bootstrap_with(
+        &self,
+        cluster_id: &str,
+        round: &PollRound,
+        mut voters: BTreeMap<RaftId, Member>,
+    ) -> BootstrapDecision {
+        tracing::info!(cluster_id, voters = voters.len(), "bootstrapping a new cluster");
+        self.me.set_recovery(Some(round.recovery()));
+        let is_dynamic = self.initial_quorum.is_some() || self.connections.voter_list.shared_name().is_some();
+        voters.values_mut().for_each(|voter| voter.is_dynamic = is_dynamic);
+        BootstrapDecision::Bootstrap(voters)
+    }
+
     /// Bootstraps a cluster if this node has the lowest id and all other nodes agree.
     async fn bootstrap_cluster(
         &self,
         round: &PollRound,
         wait_reporter: &mut WaitReporter,
     ) -> Result<Option<BootstrapDecision>, RaftError> {
+        let count = self.connections.configured_voters().len();
+        if let Some(name) = self.connections.voter_list.shared_name().filter(|_| count < SHARED_NAME_NODES_MIN) {
+            wait_reporter.reason = Some(format!(
+                "no cluster was found at {name}, and a new one is created only once that name has {SHARED_NAME_NODES_MIN} \
+                 addresses; it has {count}. For fewer controllers, list each of them in controller.quorum.voters, or run \
+                 `kafka-storage format --standalone` on the first"
+            ));
+            return Ok(None);
+        }
         if !round.failures.is_empty() {
             return Ok(None);
         }
@@ -143,7 +206,7 @@ impl Node {
         let others = round.responses.iter().map(|(peer, _)| peer.member());
         let members: BTreeMap<RaftId, Member> =
             others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect();
-        if members.len() < self.connections.configured_voters().len() {
+        if members.len() < count {
             let reason = "two entries in the list of nodes have the same node.id: give each node a unique node.id, and list \
                  each node once";
             wait_reporter.reason = Some(reason.to_owned());
@@ -176,9 +239,7 @@ impl Node {
                 }
             }
         }
-        tracing::info!(cluster_id, voters = members.len(), "bootstrapping a new cluster");
-        self.me.set_recovery(Some(round.recovery()));
-        Ok(Some(BootstrapDecision::Bootstrap(members)))
+        Ok(Some(self.bootstrap_with(&cluster_id, round, members)))
     }
 
     /// Persists the cluster id and this node's identity in the data directory.
@@ -207,6 +268,12 @@ impl Node {
 pub(crate) async fn handle_prepare_bootstrap(node: &Node, cluster_id: String) -> Reply {
     if node.node_info().is_none_or(|info| info.has_log) {
         return Reply::Rejected(format!("node {} may already have a metadata log", node.me.node_id));
+    }
+    if node.initial_quorum == Some(InitialQuorum::Standalone) {
+        return Reply::Rejected(format!(
+            "node {} was formatted with --standalone, and creates the cluster",
+            node.me.node_id
+        ));
     }
     match node.persist_cluster_id(&cluster_id, 0).await {
         Ok(()) => Reply::Ack,

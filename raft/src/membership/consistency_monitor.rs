@@ -9,8 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use state::cluster::Removal;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
+use super::admission::RECOVERY_HINT;
 use super::peer_poll::PollRound;
 use crate::config::METADATA_DIR;
 use crate::handles::RaftHandles;
@@ -23,6 +24,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The poll interval while there is no controller. It is shorter than `POLL_INTERVAL`, because a restarting controller
 /// waits for its observers to connect.
 const LEADERLESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The lack of a controller is first logged after this delay, and then every `OUTAGE_LOG_INTERVAL`.
+const OUTAGE_LOG_DELAY: Duration = Duration::from_secs(5);
+const OUTAGE_LOG_INTERVAL: Duration = Duration::from_secs(30);
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 /// A node stops after its metadata image has differed from the controller's in this many consecutive comparisons, if no
 /// majority shows which image is right.
@@ -43,7 +47,7 @@ pub(super) enum ImageComparison {
 
 /// Polls the peers until this node must stop.
 pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
-    let mut mismatches = 0;
+    let (mut mismatches, mut log_outage_at) = (0, Instant::now() + OUTAGE_LOG_DELAY);
     loop {
         let round = node.poll_peers().await;
         for (_, error) in &round.failures {
@@ -64,11 +68,28 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
         if mismatches >= MISMATCHES_MAX {
             return node.fail(divergence_message());
         }
+        if node.is_active_controller(handles) || round.has_active_controller() {
+            log_outage_at = Instant::now() + OUTAGE_LOG_DELAY;
+        } else if Instant::now() >= log_outage_at {
+            log_outage_at = Instant::now() + log_outage(node, &round).await;
+        }
         let has_controller =
             node.is_active_controller(handles) || round.responses.iter().any(|(_, info)| info.leader.is_some());
         let is_departing = handles.published.image().node_state(node.me.node_id).removal == Some(Removal::Removed);
         sleep(if has_controller && !is_departing { POLL_INTERVAL } else { LEADERLESS_POLL_INTERVAL }).await;
     }
+}
+
+/// Logs that there is no controller, unless one that the poll did not include responds. Returns when to check again.
+async fn log_outage(node: &Node, round: &PollRound) -> Duration {
+    if matches!(timeout(POLL_INTERVAL, node.leader_commit_index()).await, Ok(Ok(_))) {
+        return OUTAGE_LOG_DELAY;
+    }
+    tracing::warn!(
+        missing = round.missing().collect::<Vec<_>>().join("; "),
+        "the metadata quorum has no active controller, so writes fail: start the missing voters, or {RECOVERY_HINT}"
+    );
+    OUTAGE_LOG_INTERVAL
 }
 
 /// The error message for a node whose image differs from the cluster's.

@@ -26,12 +26,13 @@ pub(super) fn responsive_members(node: &Node, handles: &RaftHandles) -> BTreeSet
 pub(super) fn candidates(node: &Node, handles: &RaftHandles, metrics: &Metrics) -> Vec<Candidate> {
     let (image, responsive) = (handles.published.image(), responsive_members(node, handles));
     let membership = &metrics.membership_config;
+    let on_probation = node.on_probation(membership);
     let candidate = |(id, member): (&RaftId, &Member)| {
         // A member that is replacing its node's earlier member gets that member's vote, and no other.
         let is_replacement = membership.nodes().any(|(other, _)| other != id && node_id(*other) == member.node_id);
         let promotion = match node.role_of(member) {
             Some(role) if !role.is_controller || member.is_demoted || is_replacement => Promotion::Never,
-            Some(role) if role.auto_join || role.is_listed => Promotion::Automatic,
+            Some(role) if (role.auto_join || role.is_listed) && !on_probation.contains(id) => Promotion::Automatic,
             Some(_) => Promotion::AsReplacement,
             None => Promotion::Never,
         };

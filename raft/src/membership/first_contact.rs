@@ -1,8 +1,12 @@
 //! The first step of `--join`: a node asks a known member for the cluster's controllers, and for an ID if it has none.
+//! A standalone node makes the same kind of contact to have a claim on its address confirmed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use protocol::Uuid;
+
+use super::admission::RECOVERY_HINT;
 use crate::config::{MemberAddress, MultiNodeConfig, QuorumConfig};
 use crate::node::Node;
 use crate::quorum_change::QuorumChange;
@@ -39,14 +43,12 @@ pub enum ContactError {
 /// # Errors
 /// See [`ContactError`].
 pub async fn contact_cluster(
-    mut config: QuorumConfig,
+    config: QuorumConfig,
     multi_node: MultiNodeConfig,
     address: &MemberAddress,
     needs_node_id: bool,
 ) -> Result<ClusterContact, ContactError> {
-    config.node_id = UNASSIGNED_NODE_ID;
-    let node = Node::new(&config, multi_node, None).map_err(|error| ContactError::Refused(error.to_string()))?;
-    node.me.secret_rollout.load(NodeIds::new());
+    let node = outsider(config, multi_node)?;
     let address = Address::from(address);
     let info = match call(&node, CallTarget::Address(address.clone()), Request::NodeInfo).await? {
         Reply::NodeInfo(info) if info.has_log => info,
@@ -70,6 +72,26 @@ pub async fn contact_cluster(
     Ok(ClusterContact { controllers: controllers.collect(), node_id })
 }
 
+/// Whether the controller listener at `address` passes the handshake and confirms that its broker has answered `challenge`.
+pub async fn confirm_claim(
+    config: QuorumConfig,
+    multi_node: MultiNodeConfig,
+    address: &MemberAddress,
+    challenge: Uuid,
+) -> bool {
+    let Ok(node) = outsider(QuorumConfig { cluster_id: None, ..config }, multi_node) else { return false };
+    let confirmed = call(&node, CallTarget::Address(address.into()), Request::ConfirmClaim(challenge.to_string()));
+    matches!(confirmed.await, Ok(Reply::Ack))
+}
+
+/// Returns a node that has this one's credentials, but no identity in any cluster.
+fn outsider(mut config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<Node, ContactError> {
+    config.node_id = UNASSIGNED_NODE_ID;
+    let node = Node::new(&config, multi_node, None).map_err(|error| ContactError::Refused(error.to_string()))?;
+    node.me.secret_rollout.load(NodeIds::new());
+    Ok(node)
+}
+
 async fn allocate_node_id(node: &Node, address: Address) -> Result<i32, ContactError> {
     let request = || Request::ChangeQuorum(QuorumChange::AllocateNodeId);
     let mut reply = call(node, CallTarget::Address(address), request()).await?;
@@ -79,7 +101,7 @@ async fn allocate_node_id(node: &Node, address: Address) -> Result<i32, ContactE
     let reason = match reply {
         Reply::QuorumChanged(Ok(changed)) if let Some(node_id) = changed.allocated_node_id => return Ok(node_id),
         Reply::QuorumChanged(Err(error)) => error.message,
-        _ => "the cluster has no active controller".to_owned(),
+        _ => format!("the cluster has no active controller; {RECOVERY_HINT}"),
     };
     Err(ContactError::Unavailable(reason))
 }

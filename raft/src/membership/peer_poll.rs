@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::admission::RECOVERY_HINT;
 use crate::config::MemberAddress;
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
@@ -38,6 +39,15 @@ impl PollRound {
     /// of them.
     pub(super) fn recovery(&self) -> RecoveryId {
         self.responses.iter().filter_map(|(peer, _)| peer.recovery()).max().unwrap_or_default()
+    }
+
+    pub(super) fn has_active_controller(&self) -> bool {
+        self.responses.iter().any(|(_, info)| info.status.as_ref().is_some_and(|status| status.is_active_controller))
+    }
+
+    /// Describes the nodes that did not respond.
+    pub(super) fn missing(&self) -> impl Iterator<Item = String> {
+        self.failures.iter().map(|(address, error)| format!("{address}: {error}"))
     }
 
     /// Fails if a peer rejected this node's handshake because this node is a duplicate or is fenced, and so must not
@@ -91,6 +101,10 @@ impl Node {
         let is_self = |listed: &MemberAddress| {
             listed.node_id == Some(self.me.node_id) || Address::from(listed) == self.me.address
         };
+        // Between the decision to bootstrap and the first log entry, peers must still see the list that was agreed on.
+        if self.handles().is_none_or(|handles| handles.membership().log_id().is_some()) {
+            let _ = timeout(limit, self.connections.voter_list.refresh()).await;
+        }
         let list = self.connections.configured_voters();
         addresses.extend(list.iter().filter(|listed| !is_self(listed)).map(Address::from));
         addresses.extend(self.dynamic_peers().into_iter().filter(|address| *address != self.me.address));
@@ -157,8 +171,11 @@ impl WaitReporter {
             return;
         }
         self.log_at = Instant::now() + LOG_INTERVAL;
-        let missing = round.failures.iter().map(|(address, error)| format!("{address}: {error}"));
-        let reasons: Vec<String> = reason.into_iter().chain(missing).collect();
+        let has_stalled_cluster =
+            round.responses.iter().any(|(_, info)| info.has_log) && !round.has_active_controller();
+        let has_hint = reason.as_ref().is_some_and(|reason| reason.contains(RECOVERY_HINT));
+        let hint = (has_stalled_cluster && !has_hint).then(|| RECOVERY_HINT.to_owned());
+        let reasons: Vec<String> = reason.into_iter().chain(round.missing()).chain(hint).collect();
         tracing::warn!("waiting for other nodes of the metadata quorum: {}", reasons.join("; "));
     }
 }

@@ -8,14 +8,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::StorageHelper;
 use openraft::storage::RaftLogStorage;
+use openraft::{EntryPayload, RaftLogReader, StorageHelper};
+use state::cluster::Image;
 use storage::LogDir;
 use tokio::time::{Instant, sleep};
 
 use super::admission::{self, AdmissionDecision, AdmissionInputs, NodeReport};
 use super::bootstrap::BootstrapDecision;
 use super::peer_poll::WaitReporter;
+use crate::address_claims::ClusterView;
 use crate::config::QuorumConfig;
 use crate::data_dir::{self, Directory, MetadataLog, OpenedDirectory, run_blocking};
 use crate::data_dir_state::NodeState;
@@ -67,6 +69,7 @@ impl Node {
             // Clear the recovery id: a node with an empty log may join even if it missed an `ottla cluster recover`.
             self.me.set_recovery(None);
         }
+        let _ = tokio::time::timeout(self.connections.request_timeout, self.connections.voter_list.refresh()).await;
         if is_dynamic(&summary.membership) {
             self.expects_dynamic_membership.store(true, Ordering::Relaxed);
             if self.is_relocated(&summary.membership) {
@@ -91,7 +94,10 @@ impl Node {
                 if !was_member {
                     stored.summary.health = LogHealth::Lost;
                 }
-                self.readmit(config, stored).await
+                let admitted = self.readmit(config, stored).await;
+                // The view holds a copy of the metadata.
+                self.address_claims.set_waiting(None);
+                admitted
             }
             (decision, stored) => {
                 // Reopen the directory, because `decide_bootstrap` has changed the identity on disk.
@@ -190,9 +196,39 @@ impl Node {
                 AdmissionDecision::Wait(reason) => (wait_reporter.reason, grace_start) = (Some(reason), None),
                 AdmissionDecision::Stop(reason) => return Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
             }
+            if !round.failures.is_empty() {
+                self.publish_stored_view(&mut stored).await;
+            }
             wait_reporter.report(&round);
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Tells the broker where the other brokers were, if one of them may run standalone after losing its disk. A node that
+    /// has a list of several voters never does.
+    async fn publish_stored_view(&self, stored: &mut StoredState) {
+        let membership = &stored.summary.membership;
+        let may_have_strays = is_dynamic(membership) || membership.voter_ids().count() == 1;
+        if !may_have_strays || self.is_relocated(membership) || self.address_claims.is_waiting() {
+            return;
+        }
+        let Some(MetadataLog { wal, state_machine }) = &mut stored.log else { return };
+        let mut image = Image::clone(&state_machine.published().image());
+        let mut next = state_machine.last_applied().map_or(0, |applied| applied.index + 1);
+        while next < wal.next_index() {
+            let entries = wal.limited_get_log_entries(next, wal.next_index()).await.unwrap_or_default();
+            next = entries.last().map_or(u64::MAX, |last| last.log_id.index + 1);
+            for entry in entries {
+                if let EntryPayload::Normal(proposal) = entry.payload {
+                    proposal.0.iter().for_each(|command| drop(image.apply(command)));
+                }
+            }
+        }
+        self.address_claims.set_waiting(Some(ClusterView {
+            image: Arc::new(image),
+            recovery_id: stored.directory.state.meta.recovery.id.clone(),
+            controller_address: (self.me.address.host.clone(), self.me.address.port),
+        }));
     }
 
     /// Durably marks the data directory as restored if a peer's report shows that the directory was rolled back.

@@ -7,10 +7,11 @@ mod broker_sessions;
 mod election_timers;
 mod image_hashes;
 mod log_summary;
+mod probation;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -24,9 +25,12 @@ use self::broker_sessions::BrokerSessions;
 use self::election_timers::ElectionTimers;
 use self::image_hashes::ImageHashes;
 pub(crate) use self::log_summary::LogSummary;
+use self::probation::Probation;
+use crate::address_claims::AddressClaims;
 use crate::config::{METADATA_DIR, MultiNodeConfig, NodeRole, QuorumConfig};
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
+use crate::initial_quorum::InitialQuorum;
 use crate::leader_lease::LeaderLease;
 use crate::meta_properties::{MetaProperties, random_uuid};
 use crate::mutex::lock;
@@ -68,6 +72,11 @@ pub(crate) struct Node {
     pub(crate) is_removed: watch::Sender<bool>,
     /// Whether this node's settings, its log or a peer suggest that the cluster has dynamic membership.
     pub(crate) expects_dynamic_membership: AtomicBool,
+    pub(crate) initial_quorum: Option<InitialQuorum>,
+    /// See [`NodeInfo::bootstraps_alone`].
+    pub(crate) bootstraps_alone: AtomicBool,
+    pub(crate) address_claims: AddressClaims,
+    probation: Probation,
     pub(crate) elections: ElectionTimers,
     pub(crate) image_hashes: ImageHashes,
     /// One permit for each incoming Raft request that openraft is handling. A request that finds no free permit is
@@ -130,6 +139,10 @@ impl Node {
             membership_due: Notify::new(),
             is_removed: watch::Sender::new(false),
             expects_dynamic_membership: AtomicBool::new(multi_node.role.auto_join),
+            initial_quorum: config.initial_quorum.clone(),
+            bootstraps_alone: AtomicBool::new(config.initial_quorum == Some(InitialQuorum::Standalone)),
+            address_claims: config.address_claims.clone(),
+            probation: Probation::new(Duration::from_millis(config.probation_ms)),
             elections: ElectionTimers::new(config),
             image_hashes: ImageHashes::default(),
             raft_request_permits: Semaphore::new(RAFT_REQUESTS_IN_PROGRESS_MAX),
@@ -257,6 +270,7 @@ impl Node {
             members,
             leader: handles.and_then(|handles| handles.raft.metrics().borrow().current_leader),
             status: Some(status),
+            bootstraps_alone: self.bootstraps_alone.load(Ordering::SeqCst),
         })
     }
 

@@ -69,8 +69,8 @@ fn candidate_addresses(node: &Node, caller: &Hello) -> Vec<Address> {
     }
     // The configured voter list may name the caller by a different host name, so try every entry that could be the
     // caller's.
-    let listed =
-        connections.configured_voters().iter().filter(|listed| listed.node_id.is_none_or(|id| id == caller.node_id));
+    let list = connections.configured_voters();
+    let listed = list.iter().filter(|listed| listed.node_id.is_none_or(|id| id == caller.node_id));
     listed.map(Address::from).filter(|address| *address != node.me.address).collect()
 }
 

@@ -12,13 +12,15 @@ use crate::transport::message::{Reply, Request};
 /// Handles a request. After an error, the connection must be closed.
 pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut FramedStream) -> io::Result<Reply> {
     let starting = || Reply::Rejected(format!("node {} is starting", node.me.node_id));
+    let confirm = |challenge: String| match node.address_claims.is_open(&challenge) {
+        true => Reply::Ack,
+        false => Reply::Rejected(format!("node {} has made no such claim", node.me.node_id)),
+    };
     let Some(handles) = node.handles() else {
-        // Raft is not running on this node. If it is a single node that is waiting in `wait_for_joiner` for a second
-        // node to connect, wake it.
-        node.membership_due.notify_one();
         return match request {
             Request::NodeInfo => Ok(node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo)),
             Request::PrepareBootstrap { cluster_id } => Ok(bootstrap::handle_prepare_bootstrap(node, cluster_id).await),
+            Request::ConfirmClaim(challenge) => Ok(confirm(challenge)),
             Request::Snapshot { .. } => Err(io::Error::other("this node is not ready for a snapshot")),
             _ => Ok(starting()),
         };
@@ -38,6 +40,7 @@ pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut F
         Request::ChangeQuorum(change) => change_requests::handle(node, handles, change).await,
         Request::Resigned(leader) => election::handle_resigned(node, handles, leader).await,
         Request::Keepalive(leader) => keepalive::handle_keepalive(node, handles, leader),
+        Request::ConfirmClaim(challenge) => confirm(challenge),
         Request::Describe => node.handle_describe(handles),
         Request::CommitIndex => node.handle_commit_index(handles).await,
         Request::Propose(command) => node.handle_propose(handles, command).await,

@@ -221,6 +221,11 @@ async fn serve(
     let served = async {
         while let Some(message) = framed.receive_within(MAX_RECORD_BYTES, budget).await? {
             let request: Request = node.connections.decode(&peer, REQUEST, message)?;
+            // Wake a standalone node in `wait_for_joiner`. A peer with a log is not joining: it is looking for the member
+            // that this node was before it lost its data.
+            if node.handles().is_none() && !peer.has_log() {
+                node.membership_due.notify_one();
+            }
             let reply = dispatch::handle_request(node, request, &mut framed).await?;
             node.connections.send(&mut framed, &peer, REPLY, &reply).await?;
         }

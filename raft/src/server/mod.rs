@@ -58,7 +58,7 @@ pub(crate) fn start_tasks(node: &Arc<Node>, handles: RaftHandles, stop: &watch::
     });
 }
 
-/// Runs the controller listener for a standalone node, and returns once another node of the same cluster has passed the
+/// Runs the controller listener for a standalone node, and returns once a node without a log has passed the
 /// handshake. The caller can then restart as a cluster member; the other node gets a response that makes it retry. The
 /// sockets are closed when this returns.
 ///

@@ -29,6 +29,7 @@ use super::peer_positions::PeerPositions;
 use super::peer_warnings::{PeerWarnings, WarningSubject};
 use super::pending_handshakes::Origin;
 use super::stream::Stream;
+use super::voter_list::VoterList;
 use crate::clock::wall_ms;
 use crate::config::{MemberAddress, NodeRole, QuorumConfig};
 use crate::disk_frame::MAX_RECORD_BYTES;
@@ -50,8 +51,7 @@ const CHUNK_BYTES: usize = 256 * 1024;
 pub(crate) struct ConnectionPool {
     me: Arc<NodeIdentity>,
     disk: Arc<dyn Disk>,
-    /// The configured voters.
-    configured_voters: Vec<MemberAddress>,
+    pub(crate) voter_list: VoterList,
     pools: Mutex<BTreeMap<Address, Arc<AddressPool>>>,
     /// The last advertised address of each member, by directory id.
     advertised: Mutex<BTreeMap<String, Address>>,
@@ -113,7 +113,7 @@ impl ConnectionPool {
         ConnectionPool {
             me,
             disk: Arc::clone(&config.disk),
-            configured_voters,
+            voter_list: VoterList::new(configured_voters, config.has_shared_name),
             pools: Mutex::default(),
             advertised: Mutex::default(),
             stored: Mutex::default(),
@@ -128,12 +128,12 @@ impl ConnectionPool {
     }
 
     pub(crate) fn is_listed(&self, address: &Address) -> bool {
-        self.configured_voters.iter().any(|listed| Address::from(listed) == *address)
+        self.voter_list.contains(address)
     }
 
     /// The voters in this node's configuration.
-    pub(crate) fn configured_voters(&self) -> &[MemberAddress] {
-        &self.configured_voters
+    pub(crate) fn configured_voters(&self) -> Arc<[MemberAddress]> {
+        self.voter_list.entries()
     }
 
     /// Sends a request from a spawned task, so it starts before the future is polled. The request times out `timeout`
@@ -217,12 +217,15 @@ impl ConnectionPool {
     /// original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
         let advertised = self.last_known_address(member);
-        let listed =
-            self.configured_voters.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
+        let list = self.configured_voters();
+        let listed = list.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
         let stored = member.address.clone().filter(|address| self.is_listed(address));
         let mut addresses = Vec::new();
         for address in advertised.into_iter().chain(stored).chain(listed) {
-            if !addresses.contains(&address) {
+            if list.len() > 1 && self.voter_list.shared_name() == Some(&address) {
+                // The member took the name for its own, but it has come to stand for other nodes too.
+                addresses.extend(list.iter().map(Address::from));
+            } else if !addresses.contains(&address) {
                 addresses.push(address);
             }
         }
@@ -468,7 +471,8 @@ impl ConnectionPool {
 
     async fn open_framed(&self, address: &Address, resolved: &[SocketAddr]) -> Result<FramedStream, CallError> {
         let stream = open(resolved).await.map_err(CallError::Unreachable)?;
-        let stream = Stream::connect(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
+        let name = self.voter_list.certified_name(address);
+        let stream = Stream::connect(name, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
         FramedStream::new(stream).map_err(CallError::Unreachable)
     }
 

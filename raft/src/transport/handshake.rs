@@ -97,6 +97,11 @@ impl Hello {
         if self.protocol >= 2 { self.recovery.clone() } else { Some(RecoveryId::default()) }
     }
 
+    /// Whether the sender says that it has a metadata log, and so belongs to a cluster already.
+    pub(crate) fn has_log(&self) -> bool {
+        self.recovery.is_some()
+    }
+
     /// Whether both handshakes come from the same process. Protocol 1 has no instance id, so only the addresses are
     /// compared.
     pub(super) fn is_same_process(&self, other: &Hello) -> bool {

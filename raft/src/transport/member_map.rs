@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// The maximum number of entries in a map keyed by member id. A limit is needed because a peer can claim a new identity
 /// in every handshake. An evicted member is added again at its next handshake.
-pub(super) const MEMBERS_MAX: usize = 1024;
+pub(crate) const MEMBERS_MAX: usize = 1024;
 
 /// Stores the latest value for a member, evicting another member if the map is full.
 pub(super) fn insert_bounded<T>(map: &mut BTreeMap<String, T>, member_id: &str, latest: T) {

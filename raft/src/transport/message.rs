@@ -69,6 +69,9 @@ pub(crate) enum Request {
     /// The leader with this vote has stepped down, so the voters hold an election now; the reply is `Ack`. Requires
     /// metadata version 3.
     Resigned(Vote),
+    /// Asks whether the node is claiming the address of the standalone node that issued this challenge; the reply is `Ack`.
+    /// Only sent to a node that has offered this confirmation.
+    ConfirmClaim(String),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -113,6 +116,9 @@ pub(crate) struct NodeInfo {
     /// `None` from nodes that speak protocol version 1.
     #[serde(default)]
     pub(crate) status: Option<NodeStatus>,
+    /// Whether the node means to create a cluster alone. Meaningless once it has a log.
+    #[serde(default)]
+    pub(crate) bootstraps_alone: bool,
 }
 
 impl NodeInfo {

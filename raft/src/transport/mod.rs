@@ -8,7 +8,7 @@
 pub(crate) mod connection_pool;
 pub(crate) mod framed_stream;
 pub(crate) mod handshake;
-mod member_map;
+pub(crate) mod member_map;
 pub(crate) mod message;
 pub(crate) mod peer_clocks;
 pub(crate) mod peer_positions;
@@ -17,3 +17,4 @@ pub(crate) mod pending_handshakes;
 pub(crate) mod raft_transport;
 pub(crate) mod secret_rollout;
 pub(crate) mod stream;
+pub(crate) mod voter_list;

@@ -1,6 +1,10 @@
 //! Nodes join and leave a running cluster while clients write to it, with failures in the middle.
 
+mod address_changes;
+mod hosts_file;
 mod join;
+mod new_cluster;
+mod own_apis;
 mod remove;
 mod stray_standalone;
 mod voters;
@@ -8,9 +12,10 @@ mod voters;
 use std::path::Path;
 use std::process::Command;
 
+use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::describe_quorum::ReplicaState;
 use test_support::binary_under_test::{ottla_path, run_to_completion};
-use test_support::supervisor::{Node, Supervisor};
+use test_support::supervisor::{Node, Supervisor, request};
 
 use crate::cli_commands::CommandOutput;
 use crate::workload::metadata_image::metadata;
@@ -101,6 +106,23 @@ fn await_exit(node: &mut Node) {
         "{status}:\n{}",
         node.log()
     );
+}
+
+async fn until_ready(nodes: &mut Supervisor, id: i32) {
+    nodes.wait_until("the node is ready", async |nodes| nodes.nodes[&id].http_get("/readyz")).await;
+}
+
+/// Waits until the log of one node has `text`.
+async fn until_node_logged(nodes: &mut Supervisor, id: i32, text: &str) {
+    let check = async |nodes: &Supervisor| nodes.nodes[&id].log().contains(text).then_some(()).ok_or(String::new());
+    nodes.wait_until(&format!("node {id} logs {text:?}"), check).await;
+}
+
+/// Whether the node at `address` acknowledges the creation of a topic.
+async fn creates_topic(address: &str, name: &str) -> bool {
+    let topic = CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    request(address, &create).await.is_ok_and(|response| response.topics[0].error_code.is_none())
 }
 
 async fn until_logged(nodes: &mut Supervisor, text: &str) {

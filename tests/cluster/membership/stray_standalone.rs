@@ -3,21 +3,20 @@
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use client::Connection;
 use protocol::ErrorCode;
 use protocol::messages::fence_standalone::FenceStandaloneRequest;
+use rustix::process::Signal;
 use test_support::binary_under_test::ottla;
-use test_support::supervisor::{Node, Supervisor};
+use test_support::supervisor::{Node, RECOVERY_TIMEOUT, Supervisor};
 
-use super::{prepare, start, until_logged, until_quorum, until_replicas};
+use super::{
+    creates_topic, prepare, start, until_logged, until_node_logged, until_quorum, until_ready, until_replicas,
+};
 use crate::node_authentication::SECRET;
 use crate::test_cluster::create_topic;
-
-async fn until_ready(nodes: &mut Supervisor, id: i32) {
-    nodes.wait_until("the node is ready", async |nodes| nodes.nodes[&id].http_get("/readyz")).await;
-}
 
 /// Starts a node, and asserts that it exits because it has the address of the broker `node.id`.
 fn assert_is_stopped(node: &mut Node) {
@@ -140,5 +139,66 @@ async fn recovered_node_is_not_stopped_by_its_former_cluster() {
     first.start();
     until_logged(&mut nodes, "it has replaced this cluster through").await;
     until_ready(&mut nodes, 1).await;
+    assert_eq!(nodes.restarts, 0, "no node exits on its own");
+}
+
+/// Restarts a node on an empty directory, and tries to write to it until it has been stopped.
+async fn assert_acknowledges_nothing(node: &mut Node) {
+    let count = |node: &Node| node.log().matches("this node has the address of broker").count();
+    let (before, started) = (count(node), Instant::now());
+    fs::remove_dir_all(&node.data_dir).unwrap();
+    node.start();
+    while count(node) == before {
+        assert!(!creates_topic(&node.client_address(), "lost").await, "{}", node.log());
+        assert!(started.elapsed() < RECOVERY_TIMEOUT, "{}", node.log());
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    assert!(!node.wait().success());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wiped_first_node_of_two_acknowledges_nothing() {
+    for is_listed in [false, true] {
+        let (mut nodes, mut joiners) = prepare(2, 1, &["ottla.cluster.id=q1Sh-9_ISia_zwGINzRvyQ"]);
+        if is_listed {
+            nodes.node(1).settings[0] = format!("controller.quorum.voters=1@{}", nodes.node(1).controller_address());
+        }
+        nodes.start_all();
+        start(&mut nodes, joiners.remove(0));
+        until_ready(&mut nodes, 2).await;
+        let mut first = nodes.nodes.remove(&1).unwrap();
+        first.kill();
+        assert_acknowledges_nothing(&mut first).await;
+        until_node_logged(&mut nodes, 2, "has no active controller, so writes fail").await;
+
+        // The other node also defends the address while it waits for its quorum after a restart.
+        nodes.node(2).kill();
+        nodes.node(2).start();
+        until_node_logged(&mut nodes, 2, "waiting for other nodes of the metadata quorum").await;
+        assert_acknowledges_nothing(&mut first).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unauthenticated_claim_only_suspends_the_writes_of_a_node_that_has_served() {
+    let (mut nodes, mut joiners) = prepare(2, 1, &[]);
+    nodes.start_all();
+    start(&mut nodes, joiners.remove(0));
+    until_ready(&mut nodes, 2).await;
+    nodes.node(2).signal(Signal::STOP);
+    let first = nodes.node(1);
+    first.kill();
+    fs::remove_dir_all(&first.data_dir).unwrap();
+    first.start();
+    let (address, unfenced) = (first.client_address(), first.data_dir.join("ottla-unfenced"));
+    until_ready(&mut nodes, 1).await;
+    assert!(creates_topic(&address, "before").await, "nothing tells the node that it is not new");
+
+    nodes.node(2).signal(Signal::CONT);
+    until_node_logged(&mut nodes, 1, "writes are suspended").await;
+    assert!(!creates_topic(&address, "during").await);
+    fs::write(unfenced, "").unwrap();
+    until_logged(&mut nodes, "an operator has overruled the fence").await;
+    assert!(creates_topic(&address, "after").await);
     assert_eq!(nodes.restarts, 0, "no node exits on its own");
 }

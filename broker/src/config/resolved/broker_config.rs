@@ -14,7 +14,7 @@ use state::transaction::TransactionConfig;
 use storage::SharedLimits;
 
 use super::backup_config::BackupConfig;
-use super::join_config::JoinConfig;
+use super::join_config::{JOIN_PROBATION_MS, JoinConfig};
 use super::log_dirs::LogDirsConfig;
 use super::membership::Membership;
 use super::quota_windows::QuotaWindows;
@@ -262,6 +262,9 @@ impl BrokerConfig {
         QuorumConfig {
             cluster_id: self.cluster_id.clone(),
             multi_node: members,
+            has_shared_name: self.layers.source().has_shared_name,
+            initial_quorum: self.layers.source().initial_quorum.clone(),
+            probation_ms: JOIN_PROBATION_MS,
             liveness: self.liveness(),
             min_insync_replicas,
             unclean_leader_election: self.topic_values.get("unclean.leader.election.enable")

@@ -2,6 +2,9 @@
 
 use super::typed_reader::TypedReader;
 
+/// A node that joins gets no vote and no existing replicas for this long, so that the cluster survives if it does not stay.
+pub(super) const JOIN_PROBATION_MS: u64 = 10_000;
+
 /// How this node joins and leaves a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JoinConfig {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use raft::MemberAddress;
+use raft::{InitialQuorum, MemberAddress};
 use security::JaasModule;
 
 use super::accounts::Accounts;
@@ -33,6 +33,14 @@ pub struct ConfigSource {
     pub(in crate::config) stored_controller_port: Option<u16>,
     /// Whether this node has no configured controller list, and its data directory marks it as a cluster member.
     pub(in crate::config) lists_own_address: bool,
+    /// Whether the only entry of the controller list is a DNS name that may stand for several controllers.
+    pub(crate) has_shared_name: bool,
+    /// The option that `kafka-storage format` recorded in the data directory.
+    pub(crate) initial_quorum: Option<InitialQuorum>,
+    /// Whether `zookeeper.connect` is set.
+    pub(in crate::config) has_zookeeper: bool,
+    /// Whether this start has removed a fence that the previous release left in the data directory.
+    pub(crate) had_unchecked_fence: bool,
     /// The accounts defined in the configuration.
     pub(in crate::config) accounts: Accounts,
     /// The entries of the JAAS file.

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use protocol::Uuid;
-use raft::QuorumConfig;
+use raft::{InitialQuorum, OsDisk, QuorumConfig};
 
 use super::{BrokerConfig, MetaProperties, required_flag, scram};
 use crate::error::{Failure, Outcome};
@@ -26,8 +26,8 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettingsLoader) -> Outcom
     check_quorum(parsed, &config)?;
     check_cluster_id(&config, cluster_id)?;
     let node_id = node_id(&config)?;
-    let controllers = initial_controllers(parsed, &config)?;
-    let own_directory_id = controllers.iter().find(|(id, _)| *id == node_id).map(|(_, directory_id)| *directory_id);
+    let controllers = initial_controllers(parsed)?;
+    let own_directory_id = controllers.iter().find(|own| own.node_id == node_id).map(|own| own.directory_id);
     let release = release(parsed)?;
     let mut unformatted_dirs = Vec::new();
     let (mut formatted_dir, mut unreadable) = (None, 0);
@@ -68,6 +68,9 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettingsLoader) -> Outcom
         };
         print_text(&format!("Formatting {kind} {} with {METADATA_VERSION} {release}.\n", dir.display()))?;
         let quorum_config = QuorumConfig { cluster_id: Some(cluster_id.into()), ..QuorumConfig::new(&dir, node_id) };
+        if let Some(initial) = initial_quorum(parsed, &controllers, node_id).filter(|_| is_metadata_dir) {
+            initial.write(&OsDisk, &dir).map_err(|error| Failure::Input(error.to_string()))?;
+        }
         let formatted = match own_directory_id.filter(|_| is_metadata_dir) {
             Some(directory_id) => raft::format_as(&quorum_config, directory_id),
             None => raft::format(&quorum_config),
@@ -87,35 +90,49 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettingsLoader) -> Outcom
     }
 }
 
-/// Parses the node and directory IDs in `--initial-controllers`. All nodes must be formatted with the same list.
-fn initial_controllers(parsed: &ParsedArgs, config: &BrokerConfig) -> Result<Vec<(i32, Uuid)>, Failure> {
+/// An entry of `--initial-controllers`.
+#[derive(Debug, PartialEq, Eq)]
+struct InitialController {
+    node_id: i32,
+    address: String,
+    directory_id: Uuid,
+}
+
+/// Parses `--initial-controllers`. All nodes must be formatted with the same list.
+fn initial_controllers(parsed: &ParsedArgs) -> Result<Vec<InitialController>, Failure> {
     let Some(list) = parsed.value("initial-controllers")? else { return Ok(Vec::new()) };
-    let mut controllers: Vec<(i32, Uuid)> = Vec::new();
+    let mut controllers: Vec<InitialController> = Vec::new();
     for entry in list.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
         let malformed = || Failure::Input(format!("{entry} is not in the format id@host:port:directory-id"));
-        let (id, directory_id) = parse_controller(entry).ok_or_else(malformed)?;
-        if controllers.iter().any(|(known, _)| *known == id) {
-            return Err(Failure::Input(format!("Node id {id} was specified more than once.")));
+        let controller = parse_controller(entry).ok_or_else(malformed)?;
+        if controllers.iter().any(|known| known.node_id == controller.node_id) {
+            return Err(Failure::Input(format!("Node id {} was specified more than once.", controller.node_id)));
         }
-        controllers.push((id, directory_id));
-    }
-    let servers = config.text("controller.quorum.bootstrap.servers").unwrap_or_default();
-    if controllers.len() > 1 && servers.split(',').filter(|server| !server.trim().is_empty()).count() < 2 {
-        return Err(Failure::Input(format!(
-            "--initial-controllers lists {} nodes, but without the addresses of the others this broker would run \
-             as a single node. List all of them in controller.quorum.bootstrap.servers, identically on every node.",
-            controllers.len()
-        )));
+        controllers.push(controller);
     }
     Ok(controllers)
 }
 
-fn parse_controller(entry: &str) -> Option<(i32, Uuid)> {
+fn parse_controller(entry: &str) -> Option<InitialController> {
     let (id, endpoint) = entry.split_once('@')?;
     let (address, directory_id) = endpoint.rsplit_once(':')?;
     let (host, port) = address.rsplit_once(':')?;
     port.parse::<u16>().ok().filter(|_| !host.is_empty())?;
-    Some((id.parse().ok().filter(|id| *id >= 0)?, directory_id.parse().ok()?))
+    let node_id = id.parse().ok().filter(|id| *id >= 0)?;
+    Some(InitialController { node_id, address: address.to_owned(), directory_id: directory_id.parse().ok()? })
+}
+
+/// Returns the part that the options give this node in creating the cluster.
+fn initial_quorum(parsed: &ParsedArgs, controllers: &[InitialController], node_id: i32) -> Option<InitialQuorum> {
+    let is_listed = controllers.iter().any(|controller| controller.node_id == node_id);
+    if parsed.has("standalone") || is_listed && controllers.len() == 1 {
+        Some(InitialQuorum::Standalone)
+    } else if is_listed {
+        let entries: Vec<_> = controllers.iter().map(|entry| format!("{}@{}", entry.node_id, entry.address)).collect();
+        Some(InitialQuorum::Controllers(entries.join(",")))
+    } else {
+        (parsed.has("no-initial-controllers") || !controllers.is_empty()).then_some(InitialQuorum::NoControllers)
+    }
 }
 
 /// Checks that the voters are defined either in the config file or on the command line (KIP-853).
@@ -230,7 +247,8 @@ mod tests {
         let directory_id = "MvDxzVmcRsaTz33bUuRU6A";
         for endpoint in ["b:9093", "[::1]:9093", "b.example:1"] {
             let found = parse_controller(&format!("2@{endpoint}:{directory_id}"));
-            assert_eq!(found, Some((2, directory_id.parse().unwrap())), "{endpoint}");
+            let (address, directory_id) = (endpoint.to_owned(), directory_id.parse().unwrap());
+            assert_eq!(found, Some(InitialController { node_id: 2, address, directory_id }), "{endpoint}");
         }
         for wrong in [
             "x",

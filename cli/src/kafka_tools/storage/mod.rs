@@ -28,12 +28,9 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("config", "file", "Broker configuration file").with_aliases(&["c"]),
     value("cluster-id", "id", "format: the cluster ID").with_aliases(&["t"]),
     switch("ignore-formatted", "format: skip directories that are already formatted").with_aliases(&["g"]),
-    switch(
-        "standalone",
-        "format: accepted if controller.quorum.voters is not set; the broker detects whether it is the first node",
-    )
-    .with_aliases(&["s"]),
-    switch("no-initial-controllers", "format: same as --standalone").with_aliases(&["N"]),
+    switch("standalone", "format: this node creates the cluster as its only voter").with_aliases(&["s"]),
+    switch("no-initial-controllers", "format: this node only joins a cluster, and never creates one")
+        .with_aliases(&["N"]),
     value("initial-controllers", "list", "format: the initial controllers, each as id@host:port:directory-id")
         .with_aliases(&["I"]),
     value(
