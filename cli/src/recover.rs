@@ -130,7 +130,9 @@ impl RecoveryReport {
             Some(path) => writeln!(
                 text,
                 "\nNode {node_id} is now the only voter{fenced}. The old metadata log is in {}.\nStart this node. Start other \
-                 nodes with empty data directories; until they are in sync, each partition has one replica.",
+                 nodes with empty data directories; until they are in sync, each partition has one replica.\nIf a \
+                 partition above may have lost records, other nodes may have the only copies: keep their files, as \
+                 docs/runbook.md describes.",
                 path.display()
             ),
         };

@@ -8,7 +8,6 @@ use test_support::supervisor::Supervisor;
 use test_support::topics::now_ms;
 
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, run, until_logged, until_state};
-use crate::workload::segments::segment_paths;
 
 const SETTINGS: [&str; 4] = [
     "log.retention.check.interval.ms=100",
@@ -54,7 +53,7 @@ async fn await_retention_checks(nodes: &mut Supervisor, topic: &str, leader: i32
     let replicas = format!("{leader}:{}:{}", leader % 3 + 1, (leader + 1) % 3 + 1);
     run(
         nodes,
-        &format!("kafka-topics --create --topic {topic} --replica-assignment {replicas} --config retention.bytes=1"),
+        &format!("kafka-topics --create --topic {topic} --replica-assignment {replicas} --config retention.bytes=2 --config cleanup.policy=delete"),
     )
     .await;
     produce(nodes, topic, 2, 600_000).await;
@@ -63,13 +62,13 @@ async fn await_retention_checks(nodes: &mut Supervisor, topic: &str, leader: i32
 
 async fn until_first_segment_is_deleted(nodes: &mut Supervisor, topic: &str) {
     let check = async |nodes: &Supervisor| {
-        let mut segments =
-            nodes.nodes.values().flat_map(|node| segment_paths(&node.data_dir.join(format!("{topic}-0"))));
-        segments
-            .find(|path| path.ends_with("00000000000000000000.log"))
-            .map_or(Ok(()), |path| Err(format!("{path:?} exists")))
+        (1..=3).find(|id| has_first_segment(nodes, *id, topic)).map_or(Ok(()), |id| Err(format!("node {id} has it")))
     };
     nodes.wait_until("every replica deletes its first segment", check).await;
+}
+
+fn has_first_segment(nodes: &Supervisor, id: i32, topic: &str) -> bool {
+    nodes.nodes[&id].data_dir.join(format!("{topic}-0/00000000000000000000.log")).exists()
 }
 
 /// The lines of `ottla doctor` about clocks.
@@ -123,19 +122,72 @@ async fn what_a_node_stores_while_its_clock_is_behind_does_not_expire_early() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn follower_ignores_its_own_retention_settings() {
-    let mut nodes = one_partition::prepare(&SETTINGS);
-    nodes.node(2).settings.extend(["log.retention.ms=1", "log.retention.bytes=1"].map(str::to_owned));
+async fn timestamps_do_not_follow_a_clock_that_goes_back_without_a_majority_to_correct_it() {
+    let mut nodes = one_partition::prepare(&["log.message.timestamp.type=LogAppendTime"]);
+    one_partition::start(&mut nodes).await;
+    let clock = restart_with_clock(&mut nodes, 0).await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
+    clock.set_days_ahead(-30);
+    produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
+
+    // After this restart, no node remembers the clock of node 3.
+    [2, 1].into_iter().for_each(|id| nodes.node(id).kill());
+    [1, 2].into_iter().for_each(|id| nodes.node(id).start());
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
+    let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
+    assert!(records.iter().all(|record| record.timestamp_ms.abs_diff(now_ms()) < 600_000), "{records:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_defaults_of_one_node_remove_nothing_whether_it_follows_or_leads() {
+    let own = [
+        "log.retention.ms=1",
+        "log.retention.bytes=1",
+        "ottla.log.retention.total.bytes=1",
+        "log.cleanup.policy=compact,delete",
+    ];
+    let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["log.cleaner.backoff.ms=20"]].concat());
+    nodes.node(2).settings.extend(own.map(str::to_owned));
     one_partition::start(&mut nodes).await;
     let end = produce(&nodes, TOPIC, 3, 600_000).await;
-    await_retention_checks(&mut nodes, "probe", 2).await;
+    until_logged(&mut nodes, 2, "another broker has other retention defaults").await;
+    await_retention_checks(&mut nodes, "as-follower", 2).await;
 
-    let node = nodes.node(2);
-    node.stop();
-    node.settings.retain(|setting| !setting.ends_with("=1"));
-    node.start();
-    nodes.wait_until_healthy().await;
     nodes.node(1).stop();
     until_state(&mut nodes, 2, |leader, _| leader == 2).await;
+    nodes.node(1).start();
+    nodes.wait_until_healthy().await;
+    await_retention_checks(&mut nodes, "as-leader", 2).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_leaves_retention_to_the_leader() {
+    let mut nodes = one_partition::prepare(&SETTINGS);
+    [2, 3].into_iter().for_each(|id| nodes.node(id).settings.push("log.retention.ms=1".to_owned()));
+    one_partition::start(&mut nodes).await;
+    produce(&nodes, TOPIC, 3, 600_000).await;
+    await_retention_checks(&mut nodes, "probe", 2).await;
+    assert!(has_first_segment(&nodes, 2, TOPIC));
+
+    nodes.node(1).stop();
+    let is_expired =
+        async |nodes: &Supervisor| (!has_first_segment(nodes, 3, TOPIC)).then_some(()).ok_or_else(String::new);
+    nodes.wait_until("the new leader applies the majority's retention", is_expired).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_applies_a_total_limit_that_most_replicas_have() {
+    let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["ottla.log.retention.total.bytes=3MiB"]].concat());
+    one_partition::start(&mut nodes).await;
+    run(&mut nodes, "kafka-topics --create --topic other --replica-assignment 3:2").await;
+    // Only nodes 2 and 3 exceed the limit, and their oldest segment belongs to a partition that they follow.
+    produce(&nodes, TOPIC, 3, 600_000).await;
+    produce(&nodes, "other", 6, 600_000).await;
+    let is_trimmed =
+        async |nodes: &Supervisor| (!has_first_segment(nodes, 2, TOPIC)).then_some(()).ok_or_else(String::new);
+    nodes.wait_until("the follower deletes its oldest segment", is_trimmed).await;
+    assert!(has_first_segment(&nodes, 1, TOPIC));
 }

@@ -1,8 +1,12 @@
-//! An acknowledged DeleteRecords stays in effect, whichever replica leads after a crash of all nodes.
+//! An acknowledged DeleteRecords or tombstone stays in effect, whichever replica leads later.
 
+use client::{Acks, OutgoingRecord, Producer};
 use protocol::ErrorCode;
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use protocol::records::Codec;
+use test_support::partition_reader::read_partition;
 use test_support::supervisor::{Supervisor, request};
+use test_support::topics::current_record_of_size;
 
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, until_state};
 
@@ -61,4 +65,64 @@ async fn deletion_is_not_acknowledged_while_an_eligible_replica_is_down() {
     assert_eq!(delete(&nodes, 1, 300).await, Err(ErrorCode::REQUEST_TIMED_OUT.to_string()));
     nodes.node(3).start();
     nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_lost_its_checkpoint_repeats_the_deletion() {
+    let (mut nodes, end) = start_with_records().await;
+    nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
+    nodes.kill_all();
+    std::fs::remove_file(nodes.node(1).data_dir.join("log-start-offset-checkpoint")).unwrap();
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
+    let settings = [
+        "log.cleanup.policy=compact",
+        "log.segment.bytes=1048576",
+        "log.cleaner.backoff.ms=20",
+        "log.cleaner.delete.retention.ms=0",
+        "log.cleaner.min.cleanable.ratio=0",
+    ];
+    let mut nodes = one_partition::prepare(&settings);
+    one_partition::start(&mut nodes).await;
+    let send = async |nodes: &Supervisor, key: &'static str, value_bytes: Option<usize>| {
+        let record = current_record_of_size(value_bytes.unwrap_or(0));
+        let record = OutgoingRecord { key: Some(key.into()), value: value_bytes.and(record.value.clone()), ..record };
+        Producer::new(&nodes.client().await, Acks::All, Codec::None).send(TOPIC, 0, &[record]).await.unwrap();
+    };
+    let has_key = async |nodes: &Supervisor| {
+        let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
+        records.iter().any(|record| record.key.as_deref() == Some(b"deleted"))
+    };
+    // Rolls a segment, and waits until node 1 has compacted it.
+    let compact = async |nodes: &mut Supervisor| {
+        let passes = |nodes: &Supervisor| nodes.nodes[&1].log().matches("log compacted").count();
+        let before = passes(nodes);
+        send(nodes, "filler", Some(600_000)).await;
+        send(nodes, "filler", Some(600_000)).await;
+        nodes
+            .wait_until("the log is compacted", async |nodes| {
+                (passes(nodes) > before).then_some(()).ok_or_else(String::new)
+            })
+            .await;
+    };
+    send(&nodes, "deleted", Some(10)).await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
+    send(&nodes, "deleted", None).await;
+    for _ in 0..4 {
+        compact(&mut nodes).await;
+    }
+    assert!(has_key(&nodes).await, "the tombstone was removed while node 3 had the old value");
+
+    nodes.node(3).start();
+    nodes.wait_until_healthy().await;
+    for _ in 0..3 {
+        compact(&mut nodes).await;
+    }
+    assert!(!has_key(&nodes).await);
 }

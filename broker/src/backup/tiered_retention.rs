@@ -42,12 +42,13 @@ pub(super) async fn run(uploader: Arc<Uploader>) {
 
 async fn apply(uploader: &Uploader, partition: &Arc<Partition>, tier: &PartitionBackup) -> Result<(), BackupError> {
     let (config, leader_epoch) = (partition.log().config(), partition.leader_epoch());
+    let (retention_ms, retention_bytes) = partition.agreed_retention(&config);
     let oldest_ms = partition
         .expiry_clock()
         .now_ms()
-        .zip(config.retention_ms)
+        .zip(retention_ms)
         .map_or(i64::MIN, |(now_ms, age_ms)| now_ms.saturating_sub_unsigned(age_ms));
-    let excess_bytes = config.retention_bytes.map_or(0, |limit| {
+    let excess_bytes = retention_bytes.map_or(0, |limit| {
         let local_bytes =
             blocking(|| partition.log().size_bytes().saturating_sub(partition.log().bytes_below(tier.end_offset)));
         (tier.end_position + local_bytes).saturating_sub(limit)

@@ -1,14 +1,13 @@
 //! The time by which data expires. Everything that deletes by time asks [`ExpiryClock::now_ms`], and deletes nothing
 //! while the clock may be wrong: records, tombstones, offsets, producers, transactional IDs, tokens and backups.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use state::coordinator_trait::Now;
 use tracing::warn;
 
 use super::majority::{Comparison, Offsets};
-use super::{Clock, correct_wall_clock, system_ms};
-use crate::mutex::lock;
+use super::{Clock, set_cluster_time, system_ms};
 
 /// The largest forward jump of the wall clock between two readings that is trusted immediately.
 const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
@@ -30,18 +29,25 @@ struct State {
     peer_origins_ms: Option<Vec<Option<i64>>>,
     /// Whether the last comparison found that the system clock needs a correction.
     was_wrong: bool,
+    /// When this node last wrote to its disk before it started. The time cannot be earlier than that.
+    last_write_ms: i64,
 }
 
 impl ExpiryClock {
     /// The clock of a node without peers, which has to assume that its system clock was correct at startup.
     pub(crate) fn new(clock: Clock) -> ExpiryClock {
-        let state = State { jumps: JumpGuard::new(clock.now()), peer_origins_ms: Some(Vec::new()), was_wrong: false };
+        let state = State {
+            jumps: JumpGuard::new(clock.now()),
+            peer_origins_ms: Some(Vec::new()),
+            was_wrong: false,
+            last_write_ms: i64::MIN,
+        };
         ExpiryClock { clock, state: Mutex::new(state) }
     }
 
     /// The time by which data expires now, or `None` if nothing may expire.
     pub(crate) fn now_ms(&self) -> Option<i64> {
-        let mut state = lock(&self.state);
+        let mut state = self.state();
         let (now, system_ms) = (self.clock.now(), system_ms());
         let is_steady = state.jumps.is_trusted(now);
         match state.offsets(system_ms, now.monotonic_ms)?.compare() {
@@ -51,13 +57,14 @@ impl ExpiryClock {
     }
 
     /// Lets nothing expire until [`ExpiryClock::compare`] is called.
-    pub(crate) fn await_peers(&self) {
-        lock(&self.state).peer_origins_ms = None;
+    pub(crate) fn await_peers(&self, last_write_ms: Option<i64>) {
+        let mut state = self.state();
+        (state.peer_origins_ms, state.last_write_ms) = (None, last_write_ms.unwrap_or(i64::MIN));
     }
 
     /// Records the current time of each other node, and corrects [`super::wall_ms`] if the majority contradicts it.
     pub(crate) fn compare(&self, peers_ms: &[Option<i64>]) -> Comparison {
-        let mut state = lock(&self.state);
+        let mut state = self.state();
         let (monotonic_ms, system_ms) = (self.clock.monotonic_ms(), system_ms());
         let origins_ms = peers_ms.iter().map(|peer_ms| Some((*peer_ms)?.saturating_sub_unsigned(monotonic_ms)));
         let is_first = state.peer_origins_ms.replace(origins_ms.collect()).is_none();
@@ -65,16 +72,29 @@ impl ExpiryClock {
         let correction_ms = offsets.correction_ms();
         // When a machine resumes, all its clocks jump at once, and one comparison may still see the old times.
         let is_confirmed = std::mem::replace(&mut state.was_wrong, correction_ms.is_some()) || is_first;
-        correct_wall_clock(correction_ms.filter(|_| is_confirmed).map(|ms| system_ms.saturating_add(ms)));
-        if is_first && correction_ms.is_some() {
+        let comparison = offsets.compare();
+        match (correction_ms, comparison) {
+            (Some(ms), _) if is_confirmed => set_cluster_time(system_ms.saturating_add(ms), true),
+            (None, Comparison::Agrees { .. }) => set_cluster_time(system_ms, false),
+            // Without a majority, the disk shows which of two nodes is wrong.
+            (None, Comparison::Disagrees { ahead_ms }) if ahead_ms < 0 && system_ms < state.last_write_ms => {
+                set_cluster_time(system_ms.saturating_sub(ahead_ms), false);
+            }
+            _ => {}
+        }
+        if is_first && (correction_ms.is_some() || system_ms < state.last_write_ms) {
             state.jumps = JumpGuard::new(self.clock.now());
         }
-        offsets.compare()
+        comparison
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the wall clock has jumped forward, and the jump is not trusted yet.
     pub(crate) fn has_jumped(&self) -> bool {
-        !lock(&self.state).jumps.is_trusted(self.clock.now())
+        !self.state().jumps.is_trusted(self.clock.now())
     }
 }
 
@@ -143,7 +163,7 @@ mod tests {
     fn cluster_member_expires_nothing_until_a_majority_confirms_its_clock() {
         let expiry = ExpiryClock::new(Clock::start());
         assert!(expiry.now_ms().is_some());
-        expiry.await_peers();
+        expiry.await_peers(None);
         assert_eq!(expiry.now_ms(), None);
         expiry.compare(&[None, None]);
         assert_eq!(expiry.now_ms(), None);

@@ -3,7 +3,7 @@
 /// Clocks that are at most this far apart agree. The limit is generous, because disagreement stops retention.
 const AGREEMENT_MAX_MS: u64 = 5 * 60 * 1000;
 /// A smaller error is left alone, so that synchronized nodes always use their system clocks.
-const CORRECTION_MIN_MS: u64 = 10_000;
+pub(super) const CORRECTION_MIN_MS: u64 = 10_000;
 
 /// How this node's clock relates to the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ mod expiry;
 mod majority;
 
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use state::coordinator_trait::Now;
@@ -13,11 +13,13 @@ use tokio::time::{Duration, Instant, sleep_until};
 pub(crate) use expiry::ExpiryClock;
 pub(crate) use majority::Comparison;
 
-const NOT_CORRECTED: i64 = i64::MIN;
-/// While the system clock is known to be wrong, the cluster's time at [`CORRECTION_ORIGIN`]. The corrected time follows
-/// the monotonic clock, so it stays right when the operator sets the system clock.
-static CORRECTED_ORIGIN_MS: AtomicI64 = AtomicI64::new(NOT_CORRECTED);
-static CORRECTION_ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
+const UNKNOWN: i64 = i64::MIN;
+/// The cluster's time at [`ORIGIN`], as of the last comparison with other nodes. From there it follows the monotonic clock,
+/// so it stays right when the system clock is set.
+static CLUSTER_ORIGIN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
+/// Whether a majority contradicts the system clock.
+static IS_OVERRULED: AtomicBool = AtomicBool::new(false);
+static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
 
 /// A clock whose monotonic time starts near zero at broker startup. Deadlines use monotonic time; only stored
 /// timestamps use wall-clock time.
@@ -45,14 +47,17 @@ impl Clock {
     }
 }
 
-/// Milliseconds since 1970-01-01 UTC, for timestamps. If most nodes of the cluster contradict the system clock, this is
-/// their time: they would expire whatever this node stamped with a time in the past. To delete by time, use
+/// Milliseconds since 1970-01-01 UTC, for timestamps. If most nodes contradict the system clock, or it has gone back, this is
+/// the cluster's time: other nodes would expire whatever this one stamped with a time in the past. To delete by time, use
 /// [`ExpiryClock`].
 pub(crate) fn wall_ms() -> i64 {
-    match CORRECTED_ORIGIN_MS.load(Ordering::Relaxed) {
-        NOT_CORRECTED => system_ms(),
-        origin_ms => origin_ms.saturating_add(CORRECTION_ORIGIN.elapsed().as_millis() as i64),
+    let (system_ms, origin_ms) = (system_ms(), CLUSTER_ORIGIN_MS.load(Ordering::Relaxed));
+    if origin_ms == UNKNOWN {
+        return system_ms;
     }
+    let cluster_ms = origin_ms.saturating_add(ORIGIN.elapsed().as_millis() as i64);
+    let has_gone_back = system_ms < cluster_ms.saturating_sub_unsigned(majority::CORRECTION_MIN_MS);
+    if has_gone_back || IS_OVERRULED.load(Ordering::Relaxed) { cluster_ms } else { system_ms }
 }
 
 /// The system clock; 0 if it is set before 1970.
@@ -60,10 +65,10 @@ fn system_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
-/// Makes [`wall_ms`] continue from `now_ms`, or with `None` follow the system clock.
-fn correct_wall_clock(now_ms: Option<i64>) {
-    let origin_ms = now_ms.map(|now_ms| now_ms.saturating_sub(CORRECTION_ORIGIN.elapsed().as_millis() as i64));
-    CORRECTED_ORIGIN_MS.store(origin_ms.unwrap_or(NOT_CORRECTED), Ordering::Relaxed);
+/// Records the cluster's time for [`wall_ms`].
+fn set_cluster_time(now_ms: i64, overrules_system_clock: bool) {
+    CLUSTER_ORIGIN_MS.store(now_ms.saturating_sub(ORIGIN.elapsed().as_millis() as i64), Ordering::Relaxed);
+    IS_OVERRULED.store(overrules_system_clock, Ordering::Relaxed);
 }
 
 /// Sleeps until `deadline`, or forever if there is none.

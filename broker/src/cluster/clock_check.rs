@@ -1,8 +1,9 @@
 //! Keeps a cluster member's [`crate::clock::ExpiryClock`] informed of the other nodes' clocks, and reports when nothing
 //! may expire.
 
+use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use client::health::{CLOCK_REMEDY, duration};
 use tokio::sync::watch;
@@ -20,7 +21,9 @@ const UNCONFIRMED_GRACE: Duration = Duration::from_secs(30);
 impl Cluster {
     /// Compares the clocks now, so that this node's first timestamps are right, and then until `stop` changes.
     pub(crate) async fn start_clock_check(self: &Arc<Self>, mut stop: watch::Receiver<bool>) {
-        self.partitions().expiry_clock().await_peers();
+        let dirs = self.partitions().dirs().iter();
+        let last_write_ms = crate::memory::blocking(|| dirs.filter_map(|dir| last_write_ms(dir.log_dir.path())).max());
+        self.partitions().expiry_clock().await_peers(last_write_ms);
         let (cluster, mut confirmed_at) = (Arc::clone(self), Instant::now());
         cluster.check_clock(&mut confirmed_at).await;
         tokio::spawn(async move {
@@ -61,4 +64,10 @@ impl Cluster {
             _ => {}
         }
     }
+}
+
+/// The latest modification time in a log directory. Blocks on the disk.
+fn last_write_ms(dir: &Path) -> Option<i64> {
+    let times = std::fs::read_dir(dir).ok()?.filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok());
+    i64::try_from(times.max()?.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
 }

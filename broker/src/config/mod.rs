@@ -57,6 +57,7 @@ pub(crate) use sources::initial_topics::{InitialTopic, KEYS as INITIAL_TOPICS_KE
 pub(crate) use sources::quorum_settings::{DEFAULT_CONTROLLER_PORT, address as member_address};
 pub(crate) use sources::roles::Roles;
 pub use sources::static_config::ConfigSource;
+pub(crate) use values::byte_size::VolumeShare;
 pub(crate) use values::http::HttpService;
 #[cfg(test)]
 pub(crate) use values::listener_security::ListenerSecurity;

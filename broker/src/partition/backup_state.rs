@@ -163,6 +163,7 @@ impl Partition {
             let tombstone_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
             limits = CompactionLimits { end_offset, tombstone_end_offset };
         }
+        limits.tombstone_end_offset = limits.tombstone_end_offset.min(self.fully_replicated_end_offset());
         let result = self.log().compact_within(limits, now_ms, map_bytes, throttler);
         lock(&self.backup.fields).is_compacting = false;
         result

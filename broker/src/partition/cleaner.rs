@@ -139,7 +139,11 @@ fn dirtiest_partition(
 ) -> Option<Arc<Partition>> {
     let open = partitions.all().into_iter().filter(|partition| !excluded.contains(&partition.key()));
     let dirty = open.filter_map(|partition| Some((partition.log().compaction_backlog(now_ms)?, partition)));
-    dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)
+    let image = partitions.image();
+    dirty
+        .filter(|(_, partition)| partition.may_compact(&image))
+        .max_by_key(|(cleanable, _)| *cleanable)
+        .map(|(_, partition)| partition)
 }
 
 /// Enforces the current value of `log.cleaner.io.max.bytes.per.second`.

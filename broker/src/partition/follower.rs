@@ -24,7 +24,7 @@ use crate::mutex::lock;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FetchPosition {
     pub(crate) fetch: FollowerFetch,
-    /// The follower's log start offset, or 0 if a crash could lower it.
+    /// The follower's log start offset, or 0 while it must not confirm that.
     pub(crate) log_start: i64,
 }
 
@@ -102,7 +102,7 @@ impl Partition {
             return None;
         }
         let log = self.log_range(self.log().last_epoch());
-        let log_start = if self.has_unsaved_log_start() { 0 } else { log.start };
+        let log_start = if self.withholds_log_start() { 0 } else { log.start };
         Some(FetchPosition { fetch: follower.fetch(replica, log), log_start })
     }
 

@@ -2,7 +2,8 @@
 //!
 //! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset. A
 //! replica that was out of sync can still win an election against one of those, if their logs end at the same offset.
-//! It then adopts the log start offset from that replica.
+//! It then adopts the log start offset from that replica. A replica that was in sync but has lost its checkpoint adopts an
+//! offset only if two others have it, so that what one replica trimmed on its own does not spread.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -20,13 +21,19 @@ use crate::mutex::lock;
 pub(super) struct LogStartState {
     /// Whether this follower has advanced its log start offset without saving it.
     is_unsaved: AtomicBool,
+    /// Whether this follower could be elected while the other replicas are down.
+    is_electable: AtomicBool,
     missed: Mutex<Option<MissedDeletions>>,
 }
 
-/// This replica was out of sync when the partition lost its leader.
+/// What a replica that is elected after a time without a leader needs to find a deletion that it missed.
 struct MissedDeletions {
-    /// The brokers whose replicas have seen every acknowledged deletion.
+    /// The brokers whose replicas have seen every acknowledged deletion, and have not fetched from this one yet.
     informed: Vec<i32>,
+    /// How many more of them must report a higher log start offset.
+    witnesses_needed: u8,
+    /// The lowest of those offsets.
+    log_start: i64,
     /// The log end offset at that time. Later offsets belong to records that no earlier leader can have deleted.
     end_offset: i64,
 }
@@ -44,11 +51,9 @@ pub(super) fn save_log_starts(responses: &mut [FetchedPartition]) {
             }
             // One failure is enough to report, and the next response saves the others too.
             Err(error) => {
-                in_dir
-                    .into_iter()
-                    .take(1)
-                    .zip([error])
-                    .for_each(|(failed, error)| failed.result = Some(Err(error.into())));
+                if let Some(failed) = in_dir.into_iter().next() {
+                    failed.result = Some(Err(error.into()));
+                }
             }
         }
     }
@@ -65,25 +70,41 @@ impl Partition {
         self.log_start.is_unsaved.load(Ordering::Acquire)
     }
 
+    /// Whether the leader must not acknowledge a deletion on this follower's word yet. One that is not electable does not hold
+    /// it up, because its disk may be full, and deleting records is the remedy for that.
+    pub(super) fn withholds_log_start(&self) -> bool {
+        self.has_unsaved_log_start() && self.log_start.is_electable.load(Ordering::Acquire)
+    }
+
     /// Notes whether this replica, which does not lead in `state`, may have missed a deletion.
     pub(super) fn note_missed_deletions(&self, state: &PartitionState) {
         let informed: Vec<i32> = state.electable_replicas().collect();
-        let may_have_missed = state.leader == NO_LEADER && !informed.contains(&self.shared.replication_queues.node_id);
-        *lock(&self.log_start.missed) =
-            may_have_missed.then(|| MissedDeletions { informed, end_offset: self.log_end_offset() });
+        let is_electable = informed.contains(&self.shared.replication_queues.node_id);
+        self.log_start.is_electable.store(is_electable, Ordering::Release);
+        let witnesses_needed = if is_electable { 2 } else { 1 };
+        let missed =
+            MissedDeletions { informed, witnesses_needed, log_start: i64::MAX, end_offset: self.log_end_offset() };
+        *lock(&self.log_start.missed) = Some(missed).filter(|_| state.leader == NO_LEADER);
     }
 
     /// On the leader, repeats a deletion that it missed and that `follower` has seen. The follower's log must match this one.
     pub(super) fn adopt_log_start(self: &Arc<Self>, follower: i32, log_start: i64) {
-        // The local log of a tiered partition starts wherever its replica has evicted.
-        if log_start <= self.log().log_start_offset() || self.is_tiering_enabled() {
+        let is_confirmed = |missed: &mut MissedDeletions| {
+            // Only a follower's first fetch tells what it knew before the election.
+            let is_first = missed.informed.extract_if(.., |id| *id == follower).count() > 0;
+            // The local log of a tiered partition starts wherever its replica has evicted.
+            if is_first
+                && (self.log().log_start_offset() + 1..=missed.end_offset).contains(&log_start)
+                && !self.is_tiering_enabled()
+            {
+                missed.witnesses_needed -= 1;
+                missed.log_start = missed.log_start.min(log_start);
+            }
+            missed.witnesses_needed == 0
+        };
+        let Some(MissedDeletions { log_start, .. }) = lock(&self.log_start.missed).take_if(is_confirmed) else {
             return;
-        }
-        let applies =
-            |missed: &mut MissedDeletions| missed.informed.contains(&follower) && log_start <= missed.end_offset;
-        if lock(&self.log_start.missed).take_if(applies).is_none() {
-            return;
-        }
+        };
         let adopt = || -> Result<(), StorageError> {
             self.delete_records(log_start)?;
             self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log()))

@@ -36,6 +36,7 @@ mod replication_queues;
 mod replication_tests;
 mod restored_log;
 mod retention;
+mod retention_defaults;
 mod role;
 mod scrubber;
 #[cfg(test)]
@@ -79,6 +80,7 @@ pub(crate) use read::{
 pub(crate) use registry::Partitions;
 pub(crate) use repair_state::RepairStage;
 pub(crate) use replication_queues::{IsrProposal, ReplicationQueues};
+pub(crate) use retention_defaults::{KnownDefaults, RetentionDefaults};
 pub(crate) use scrubber::{SCRUB_STATS, run_scrubber};
 pub(crate) use tiered_read::TieredRead;
 pub(crate) use total_retention::TotalRetention;
@@ -96,6 +98,7 @@ use role::Role;
 pub(crate) struct SharedState {
     pub(crate) replication_queues: ReplicationQueues,
     expiry_clock: ExpiryClock,
+    retention_defaults: Mutex<KnownDefaults>,
     /// The stalled disk operation, while there is one.
     stall: Mutex<Option<disk_stall::Stall>>,
     /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. While set,
@@ -110,7 +113,15 @@ impl SharedState {
     pub(crate) fn new(replication_queues: ReplicationQueues) -> SharedState {
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
         let (expiry_clock, suspects) = (ExpiryClock::new(replication_queues.clock), Default::default());
-        SharedState { replication_queues, expiry_clock, stall, is_image_stale, suspects, remote: OnceLock::new() }
+        SharedState {
+            replication_queues,
+            expiry_clock,
+            retention_defaults: Mutex::default(),
+            stall,
+            is_image_stale,
+            suspects,
+            remote: OnceLock::new(),
+        }
     }
 }
 
@@ -131,6 +142,8 @@ pub(crate) struct Partition {
     role: Mutex<Role>,
     locations: LogLocations,
     log_start: log_start::LogStartState,
+    full_replication: retention::FullReplication,
+    replicas: Mutex<Vec<i32>>,
     backup: backup_state::BackupState,
     shared: Arc<SharedState>,
     /// `ottla.durability`: whether acks=all waits for the disk.
@@ -174,6 +187,8 @@ impl Partition {
             role: Mutex::new(Role::Unassigned),
             locations: LogLocations::new(log, dir),
             log_start: log_start::LogStartState::default(),
+            full_replication: retention::FullReplication::default(),
+            replicas: Mutex::default(),
             backup: backup_state::BackupState::new(),
             shared,
             fsync: AtomicBool::new(true),

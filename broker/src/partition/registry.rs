@@ -276,6 +276,10 @@ impl Partitions {
             }
             opened => opened?,
         };
+        // Consent that was not needed must not apply to a later loss.
+        if log.size_bytes() > 0 && std::fs::remove_file(log_dir.accept_loss_file(&name)).is_ok() {
+            warn!(partition = %name, "removed an accept-loss file: the log opened without it");
+        }
         let partition = Arc::new(Partition::new(log, Arc::clone(dir), Arc::clone(&self.shared)));
         partition.configure(&config);
         self.assign_role(&self.image.load(), topic, &partition);

@@ -1,14 +1,41 @@
-//! Which of a topic's retention limits a replica applies.
+//! What a replica may remove from its log.
 //!
-//! Only the leader deletes records, and the followers adopt its log start offset. A follower's clock and static settings
-//! therefore cost no records, even if it later becomes the leader.
+//! Only the leader deletes records, and the followers adopt its log start offset. A follower's clock therefore costs no
+//! records, even if it later becomes the leader. A broker's own defaults count only as far as most replicas share them
+//! (`retention_defaults.rs`).
 
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+
+use state::cluster::PartitionState;
 use storage::{LocalRetention, LogConfig, StorageError};
 
 use super::Partition;
 use crate::clock::wall_ms;
 
+/// How far all replicas of a partition are known to have fetched.
+#[derive(Default)]
+pub(super) struct FullReplication {
+    is_isr_full: AtomicBool,
+    /// A high watermark from when the ISR was full.
+    end_offset: AtomicI64,
+}
+
 impl Partition {
+    pub(super) fn note_isr(&self, state: &PartitionState) {
+        self.note_replicas(&state.replicas);
+        self.full_replication.is_isr_full.store(state.isr.len() == state.replicas.len(), Ordering::Release);
+    }
+
+    /// The offset from which compaction must keep tombstones and transaction markers. A replica that missed them would keep
+    /// the deleted keys, and commit the aborted records with the producer's next marker.
+    pub(super) fn fully_replicated_end_offset(&self) -> i64 {
+        let (high_watermark, state) = (self.high_watermark(), &self.full_replication);
+        if !self.is_replicated() || state.is_isr_full.load(Ordering::Acquire) {
+            state.end_offset.store(high_watermark, Ordering::Release);
+        }
+        state.end_offset.load(Ordering::Acquire)
+    }
+
     /// Removes the segments that exceed the topic's retention, or its local retention. With a backup, it keeps those
     /// that are not in a restore point or in tiered storage yet. Blocks on the disk.
     pub(super) fn apply_retention(&self) -> Result<usize, StorageError> {
@@ -27,9 +54,11 @@ impl Partition {
     /// Applies the topic's retention to the records below `end_offset`. Blocks on the disk.
     pub(super) fn apply_retention_below(&self, end_offset: i64) -> Result<usize, StorageError> {
         let (topic, expiry_ms) = (self.log().config(), self.expire_producers());
+        let (age_ms, retention_bytes) = self.agreed_retention(&topic);
         let config = LogConfig {
             delete: topic.delete && self.is_leader(),
-            retention_ms: expiry_ms.and(topic.retention_ms),
+            retention_ms: expiry_ms.and(age_ms),
+            retention_bytes,
             ..LogConfig::clone(&topic)
         };
         let segments = self.log().apply_retention_below(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms))?;

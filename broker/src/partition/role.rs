@@ -55,6 +55,7 @@ impl Partition {
         topic: &Topic,
         state: &PartitionState,
     ) -> Result<(), StorageError> {
+        self.note_isr(state);
         if state.leader != self.shared.replication_queues.node_id {
             let guard = TruncationGuard::new(image, state, self.shared.replication_queues.node_id);
             self.become_follower(state.leader, state.leader_epoch, guard);

@@ -85,8 +85,12 @@ impl TotalRetention {
             return;
         }
         let limit_bytes = limit_bytes.unwrap_or(u64::MAX);
-        let (tiered, others): (Vec<_>, Vec<_>) =
+        let (tiered, mut others): (Vec<_>, Vec<_>) =
             partitions.iter().cloned().partition(|partition| partition.is_tiering_enabled());
+        // What one replica deletes, all of them lose once it leads. Only a nearly full disk is worth that.
+        let is_scarce = partitions.first().is_some_and(|partition| partition.dir().space.is_scarce());
+        others.retain(|partition| is_scarce || limit_bytes == u64::MAX || partition.is_total_limit_agreed());
+        let is_partial = tiered.len() + others.len() < partitions.len();
         // Records that are waiting for their upload never cause other topics to lose theirs.
         let mut total_bytes = size_bytes(&others);
         let tiered_left_bytes = self.evict(&tiered, limit_bytes.saturating_sub(total_bytes));
@@ -109,7 +113,7 @@ impl TotalRetention {
         }
         let headroom_bytes = space.map_or(u64::MAX, |space| space.tiered_headroom_bytes().max(0).unsigned_abs());
         let left_bytes = limit_bytes.saturating_sub(total_bytes).min(tiered_left_bytes).min(headroom_bytes);
-        let left_bytes = left_bytes.max(RECHECK_BYTES);
+        let left_bytes = if is_partial { RECHECK_BYTES } else { left_bytes.max(RECHECK_BYTES) };
         self.left_bytes.store(i64::try_from(left_bytes).unwrap_or(i64::MAX), Ordering::Release);
         if total_bytes > limit_bytes && self.limit_exceeded_log.is_due(Instant::now()) {
             warn!(

@@ -11,6 +11,7 @@ mod follower_sessions;
 mod isr;
 mod leader_offsets;
 mod offset_gaps;
+mod peer_defaults;
 mod preferred_leader;
 mod repair;
 mod replica_reports;
@@ -37,6 +38,7 @@ pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
     tokio::spawn(disk_failover::run_disk_failover(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(repair::run_repairs(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(offset_gaps::run_gap_comparisons(Arc::clone(&cluster), stop.clone()));
+    peer_defaults::start(Arc::clone(&cluster), stop.clone());
     tokio::spawn(disk_full::step_down_when_full(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(preferred_leader::run_leader_rebalance(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(spawn_fetchers(cluster, stop));

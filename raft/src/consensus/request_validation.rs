@@ -77,7 +77,8 @@ fn check_history(
 pub(crate) fn lost_entries_message(controller_id: i32, committed: LogId) -> String {
     format!(
         "the cluster has lost committed metadata: this node has committed entry {}, and the active controller, node \
-         {controller_id}, does not have it. Other nodes were probably restored from older copies while this node was down. \
+         {controller_id}, does not have it. Other nodes were probably restored from older copies while this node was down, \
+         or one was formatted again with --standalone: if so, stop that one, and start the others first. \
          This node's files are unchanged. To keep its data, stop the other nodes and run `ottla cluster recover` here; to \
          discard it, empty this node's data directory",
         committed.index

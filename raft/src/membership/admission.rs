@@ -199,8 +199,9 @@ fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Admissio
     if own.committed().is_some() && generations().next().is_none() {
         return AdmissionDecision::Stop(format!(
             "the active controller, node {controller_id}, has no record of node.id={node_id}, although this node has \
-             been a member: the controllers have lost their data. This node's files are unchanged. Restore the \
-             controllers' data directories, or empty this node's data directory to join them"
+             been a member: the controllers have lost their data. This node's files are unchanged. If node \
+             {controller_id} was formatted again with --standalone, stop it, and start the others first. Otherwise restore the \
+             controllers' data directories, or discard this node's data by emptying its directory"
         ));
     }
     let is_member = generations().any(|id| id == own_directory_id);

@@ -334,8 +334,8 @@ impl NodeIdentity {
         };
         let (ahead, behind) = if ahead_ms > 0 { (other.node_id, self.node_id) } else { (self.node_id, other.node_id) };
         Some(format!(
-            "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so timestamps may be wrong and \
-             data may expire late; synchronize the clocks with chrony or systemd-timesyncd"
+            "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so timestamps and retention \
+             may be affected; synchronize the clocks with chrony or systemd-timesyncd"
         ))
     }
 

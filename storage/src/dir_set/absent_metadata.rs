@@ -45,7 +45,8 @@ pub fn check_new_metadata_dir(
             Some((_, record)) if is_replaced(disk, metadata_dir, record, dir) => continue,
             _ if disk.open(&metadata_dir.join(IDENTITY_FILE), false).is_ok() => continue,
             _ => {
-                "if that disk was replaced, run `kafka-storage format --ignore-formatted` with this node's configuration"
+                "if that disk was replaced, run `kafka-storage format --ignore-formatted` with this node's configuration, \
+                 and with --no-initial-controllers if that has no controller.quorum.voters"
             }
         };
         let expected = recorded.as_ref().map_or(metadata_dir, |(_, record)| &record.path);

@@ -178,6 +178,10 @@ impl DiskFile for FailStopFile {
     fn modified_ms(&self) -> io::Result<i64> {
         self.file.modified_ms()
     }
+
+    fn identity(&self) -> Option<String> {
+        self.file.identity()
+    }
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.file.write_at(bytes, position)
     }

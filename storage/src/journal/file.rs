@@ -107,12 +107,14 @@ impl JournalFile {
         file.truncate(0)?;
         file.reserve(0, end)?;
         let mut filler = AlignedBuffer::new(FRAME_MAX_BYTES);
-        filler.bytes().fill(FILLER);
+        filler.bytes()[RING_START as usize..].fill(FILLER);
         for position in (0..end).step_by(FRAME_MAX_BYTES) {
             if is_cancelled() {
                 return Err(io::ErrorKind::Interrupted.into());
             }
             file.write_at(&filler.bytes()[..(end - position).min(FRAME_MAX_BYTES as u64) as usize], position)?;
+            // Only the header blocks stay zero.
+            filler.bytes()[..RING_START as usize].fill(FILLER);
             if (position + FRAME_MAX_BYTES as u64).is_multiple_of(FILL_SYNC_BYTES) {
                 file.sync()?;
             }

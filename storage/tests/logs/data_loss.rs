@@ -215,3 +215,19 @@ fn only_the_newest_damaged_copies_are_kept() {
     }
     assert_eq!(dir.damaged_copies().unwrap().into_iter().map(|copy| copy.path).collect::<Vec<_>>(), copies[2..]);
 }
+
+#[test]
+fn copy_of_a_directory_does_not_claim_the_incarnations_of_the_original() {
+    let (original, copy, incarnations) = (tempdir(), tempdir(), [topic_id(7)]);
+    let open =
+        |path: &std::path::Path| LogDir::open(std::sync::Arc::new(storage::OsDisk), path, Default::default()).unwrap();
+    open(original.path()).record_incarnations(&incarnations).unwrap();
+    // On a file system with coarse birth times, the copy must not be born in the same tick.
+    let is_new_file = |_: &u32| {
+        let _ = fs::remove_file(copy.path().join(".runs"));
+        fs::copy(original.path().join(".runs"), copy.path().join(".runs")).unwrap();
+        open(copy.path()).incarnations().unwrap().is_empty()
+    };
+    assert!((0..10_000).find(is_new_file).is_some());
+    assert_eq!(open(original.path()).incarnations().unwrap(), incarnations);
+}

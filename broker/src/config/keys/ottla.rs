@@ -138,7 +138,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "The maximum total size of all partitions in each log directory: bytes, a size with KiB, MiB or GiB, or a percentage \
          of the volume such as `80%`. Above it, the oldest segments across all partitions are deleted. Active \
          segments, internal topics and topics without `delete` in `cleanup.policy` count towards the total but are \
-         not deleted. By default there is no limit. `ottla.log.reserve.bytes` applies regardless, so leave space for \
+         not deleted. It applies to a partition only if most of its replicas' brokers have a similar limit, or the disk is nearly full. \
+         By default there is no limit. `ottla.log.reserve.bytes` applies regardless, so leave space for \
          that reserve and for other files on the volume.",
     )
     .check(Check::Text(check_volume_share, "bytes, or 1% to 100%"))

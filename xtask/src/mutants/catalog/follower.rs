@@ -80,7 +80,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "topic.delete",
         package: "ottla",
         target: "cluster",
-        test: "clocks::follower_ignores_its_own_retention_settings",
+        test: "clocks::follower_leaves_retention_to_the_leader",
         consequence: "a follower deletes records that its leader keeps, and later leads",
     },
     Mutant {
