@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use client::{Cluster, TopicPartition, fetch_committed};
+use client::{Cluster, Connection, TopicPartition, fetch_committed};
+use protocol::messages::create_topics::CreateTopicsRequest;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
 use test_support::journal_power_loss::erase_journaled_records;
@@ -130,6 +131,7 @@ impl SeedRun {
 
     /// Runs one cycle: load, kill, optional file damage, restart and a full check.
     pub(crate) async fn cycle(&mut self) {
+        await_writes_accepted(self.broker.as_ref().unwrap()).await;
         let stop = Arc::new(AtomicBool::new(false));
         let context =
             ClientContext { cluster: self.cluster.clone(), ledger: Arc::clone(&self.ledger), stop: Arc::clone(&stop) };
@@ -281,6 +283,12 @@ async fn create_load_topic(cluster: &Cluster, retention_bytes: Option<usize>, sh
     let segment_ms = if short_segments { "150" } else { "604800000" };
     let configs = [("retention.bytes", retention_bytes.as_str()), ("segment.ms", segment_ms)];
     create_topic(cluster, LOAD_TOPIC, PARTITIONS, &configs).await;
+}
+
+/// Waits out the time for which a broker holds writes after its start, so that the next kill interrupts real work.
+pub(crate) async fn await_writes_accepted(broker: &BrokerProcess) {
+    let connection = Connection::connect(&broker.address, "crash").await.unwrap();
+    connection.send(&CreateTopicsRequest::default()).await.unwrap();
 }
 
 /// Returns a free port below the ephemeral range, so that the broker can keep it across restarts.

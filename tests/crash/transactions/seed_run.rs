@@ -22,7 +22,7 @@ use super::pipeline::{self, INPUT_TOPIC, OUTPUT_PARTITIONS, OUTPUT_TOPIC};
 use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig};
 use super::stats::RunStats;
 use crate::crash_damage::Damage;
-use crate::seed_run::{assert_no_errors_logged, free_port};
+use crate::seed_run::{assert_no_errors_logged, await_writes_accepted, free_port};
 
 const APPENDERS: u32 = 3;
 const READERS: u32 = 2;
@@ -102,6 +102,7 @@ impl SeedRun {
         // The delay before the kill is usually short enough that a request is still in flight.
         let delay_max_us = 1 << self.random.u32(1..13);
         let delay = Duration::from_micros(self.random.u64(..delay_max_us));
+        await_writes_accepted(self.broker.as_ref().unwrap()).await;
         tokio::time::sleep(Duration::from_millis(work_ms)).await;
         let reached_phase = tokio::time::timeout(PHASE_TIMEOUT, self.context.await_phase(phase)).await.is_ok();
         std::thread::sleep(delay);
