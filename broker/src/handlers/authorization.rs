@@ -47,7 +47,7 @@ impl Context {
     }
 
     /// Authorizes one of Ottla's own inter-broker requests. Without ACLs everyone has `ClusterAction`, so this also refuses
-    /// whoever cannot be another broker.
+    /// a client that cannot be another broker.
     ///
     /// # Errors
     /// `CLUSTER_AUTHORIZATION_FAILED`.

@@ -1,4 +1,4 @@
-//! Remembers that one of a segment's files looked damaged. Whoever notices that cannot always tell which file is wrong, and
+//! Remembers that one of a segment's files looked damaged. A reader cannot always tell which file is wrong, and
 //! must not wait for the answer, so `log/scrub/suspects.rs` finds it out.
 
 use std::io::ErrorKind;
