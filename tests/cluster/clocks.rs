@@ -148,9 +148,18 @@ async fn retention_defaults_of_one_node_remove_nothing_whether_it_follows_or_lea
         "ottla.log.retention.total.bytes=1",
         "log.cleanup.policy=compact,delete",
     ];
-    let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["log.cleaner.backoff.ms=20"]].concat());
+    let shared = [
+        "log.cleaner.backoff.ms=20",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let mut nodes = one_partition::prepare(&[&SETTINGS[..], &shared].concat());
     nodes.node(2).settings.extend(own.map(str::to_owned));
     one_partition::start(&mut nodes).await;
+    // Brokers must not need more than Kafka's do.
+    for rule in ["--allow-principal User:* --operation All", "--deny-principal User:* --operation DescribeConfigs"] {
+        run(&mut nodes, &format!("kafka-acls --add --cluster {rule}")).await;
+    }
     let end = produce(&nodes, TOPIC, 3, 600_000).await;
     until_logged(&mut nodes, 2, "another broker has other retention defaults").await;
     await_retention_checks(&mut nodes, "as-follower", 2).await;

@@ -22,7 +22,10 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
     let (with_synonyms, with_docs) = (request.include_synonyms, request.include_documentation);
     let results = request.resources.into_iter().map(|resource| {
         let (resource_type, resource_name) = (resource.resource_type, &resource.resource_name);
-        if let Err(error) = authorize_configs(&context, Operation::DescribeConfigs, resource_type, resource_name) {
+        // Brokers compare their retention defaults, and need only `ClusterAction` for that.
+        if !(resource_type == BROKER && context.is_from_broker())
+            && let Err(error) = authorize_configs(&context, Operation::DescribeConfigs, resource_type, resource_name)
+        {
             return error_result(&resource, error);
         }
         if resource.resource_type == BROKER_LOGGER {

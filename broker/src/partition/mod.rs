@@ -98,7 +98,8 @@ use role::Role;
 pub(crate) struct SharedState {
     pub(crate) replication_queues: ReplicationQueues,
     expiry_clock: ExpiryClock,
-    retention_defaults: Mutex<KnownDefaults>,
+    /// `None` on a standalone node.
+    retention_defaults: Mutex<Option<Arc<KnownDefaults>>>,
     /// The stalled disk operation, while there is one.
     stall: Mutex<Option<disk_stall::Stall>>,
     /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. While set,

@@ -4,6 +4,7 @@
 //! delete the records of every replica once that broker leads.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use state::cluster::Image;
 use storage::LogConfig;
@@ -28,20 +29,33 @@ pub(crate) struct RetentionDefaults {
     pub(crate) total_limit: Option<VolumeShare>,
 }
 
-/// What a broker knows of the cluster's defaults. Empty on a standalone node.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// What a member of a cluster knows of the brokers' defaults.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct KnownDefaults {
-    /// Includes this broker.
-    pub(crate) by_broker: BTreeMap<i32, RetentionDefaults>,
-    /// What to assume of any other broker; `None` if it does not count.
-    pub(crate) others: Option<RetentionDefaults>,
+    pub(crate) own: RetentionDefaults,
+    /// Lacks the brokers that have been down since this one started.
+    pub(crate) others: BTreeMap<i32, RetentionDefaults>,
+}
+
+impl KnownDefaults {
+    /// Returns the defaults of a partition's replicas on other brokers. One that is unknown is assumed to have what all known
+    /// ones have, and otherwise to keep everything. It does not count if no other broker can object and the disk
+    /// `is_nearly_full`.
+    fn of_replicas(&self, broker_ids: &[i32], is_nearly_full: impl Fn() -> bool) -> Vec<RetentionDefaults> {
+        let assumed = || match self.others.values().next() {
+            Some(first) if self.others.values().all(|other| other == first) => Some(*first),
+            None if is_nearly_full() => None,
+            _ => Some(RetentionDefaults::default()),
+        };
+        broker_ids.iter().filter_map(|id| self.others.get(id).copied().or_else(assumed)).collect()
+    }
 }
 
 impl Partitions {
     pub(crate) fn set_retention_defaults(&self, defaults: KnownDefaults) {
         let mut known = lock(&self.shared.retention_defaults);
-        if *known != defaults {
-            *known = defaults;
+        if known.as_deref() != Some(&defaults) {
+            *known = Some(Arc::new(defaults));
             self.dirs().iter().for_each(|dir| dir.total_retention.request_check());
         }
     }
@@ -54,12 +68,12 @@ impl Partition {
 
     /// This broker's defaults, and those of all replicas that count. `None` on a standalone node.
     fn retention_defaults(&self) -> Option<(RetentionDefaults, Vec<RetentionDefaults>)> {
-        let known = lock(&self.shared.retention_defaults);
-        let own = *known.by_broker.get(&self.shared.replication_queues.node_id)?;
-        Some((
-            own,
-            lock(&self.replicas).iter().filter_map(|id| known.by_broker.get(id).copied().or(known.others)).collect(),
-        ))
+        let known = lock(&self.shared.retention_defaults).clone()?;
+        let (own, others): (Vec<i32>, Vec<i32>) =
+            lock(&self.replicas).iter().partition(|id| **id == self.shared.replication_queues.node_id);
+        let mut all = known.of_replicas(&others, || self.dir().space.is_scarce());
+        all.extend(own.iter().map(|_| known.own));
+        Some((known.own, all))
     }
 
     /// Whether a majority of the replicas has defaults for which `agrees(own, theirs)` holds.
@@ -100,5 +114,27 @@ impl Partition {
             // Either limits of different kinds, or a limit that was set a moment ago and is not compared yet.
             _ => false,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replica_that_is_down_never_confirms_a_default_that_only_this_broker_has() {
+        let with_age = |age_ms| RetentionDefaults { age_ms: Some(age_ms), ..RetentionDefaults::default() };
+        let assumed = |others: &[(i32, u64)], is_nearly_full: bool| {
+            let others = others.iter().map(|(id, age_ms)| (*id, with_age(*age_ms))).collect();
+            KnownDefaults { own: with_age(1), others }.of_replicas(&[9], || is_nearly_full)
+        };
+        let keeps_everything = [RetentionDefaults::default()];
+        assert_eq!(assumed(&[], false), keeps_everything);
+        assert_eq!(assumed(&[], true), []);
+        for is_nearly_full in [false, true] {
+            assert_eq!(assumed(&[(2, 500), (3, 500)], is_nearly_full), [with_age(500)]);
+            assert_eq!(assumed(&[(2, 1), (3, 500)], is_nearly_full), keeps_everything);
+            assert_eq!(assumed(&[(2, 1), (9, 700)], is_nearly_full), [with_age(700)]);
+        }
     }
 }

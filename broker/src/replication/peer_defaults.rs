@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::ClientError;
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use state::cluster::Image;
 use tokio::sync::watch;
@@ -27,8 +26,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const EQUAL_ANSWER_LIFETIME: Duration = Duration::from_secs(300);
 /// Shorter, because the other broker may not have applied a change yet.
 const DIFFERENT_ANSWER_LIFETIME: Duration = Duration::from_secs(2);
-/// How long after its start this broker waits for brokers that are down, before it decides without them.
-const STARTUP_WAIT: Duration = Duration::from_secs(60);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Answer {
@@ -41,13 +38,13 @@ struct Answer {
 /// Keeps the partitions informed until `stop` changes.
 pub(super) fn start(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     // Publish before any log maintenance runs.
-    let (mut answers, started) = (BTreeMap::new(), Instant::now());
-    publish(&cluster, &answers, started);
+    let mut answers = BTreeMap::new();
+    publish(&cluster, &answers);
     tokio::spawn(async move {
         let ask_forever = async {
             loop {
                 ask_all(&cluster, &mut answers).await;
-                publish(&cluster, &answers, started);
+                publish(&cluster, &answers);
                 sleep(INTERVAL).await;
             }
         };
@@ -65,16 +62,15 @@ fn own_defaults(cluster: &Cluster) -> RetentionDefaults {
     RetentionDefaults { compacts, age_ms, size_bytes, total_limit: config.log_retention_total }
 }
 
-/// A broker that has not answered counts as one that keeps everything, unless it has stayed down.
-fn publish(cluster: &Cluster, answers: &BTreeMap<i32, Answer>, started: Instant) {
+fn publish(cluster: &Cluster, answers: &BTreeMap<i32, Answer>) {
     let image = cluster.image();
-    let known = image.brokers().filter_map(|broker| match answers.get(&broker.broker_id) {
+    let others = image.brokers().filter(|broker| broker.broker_id != cluster.node_id());
+    let others = others.filter_map(|broker| match answers.get(&broker.broker_id) {
         Some(answer) => Some((broker.broker_id, answer.theirs)),
+        // A running broker answers soon. Until then it counts as one that keeps everything.
         None => (!broker.fenced).then(|| (broker.broker_id, RetentionDefaults::default())),
     });
-    let by_broker = known.chain([(cluster.node_id(), own_defaults(cluster))]).collect();
-    let others = (started.elapsed() < STARTUP_WAIT).then(RetentionDefaults::default);
-    cluster.partitions().set_retention_defaults(KnownDefaults { by_broker, others });
+    cluster.partitions().set_retention_defaults(KnownDefaults { own: own_defaults(cluster), others: others.collect() });
 }
 
 async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {
@@ -87,9 +83,7 @@ async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {
         if last.is_some_and(|last| last.at.elapsed() < lifetime(last)) {
             continue;
         }
-        let Ok(Ok(theirs)) = timeout(REQUEST_TIMEOUT, ask(cluster, &image, broker_id)).await else { continue };
-        // A broker that may not describe the others cannot compare, and must still keep its disk from filling.
-        let theirs = theirs.unwrap_or(own);
+        let Ok(Some(theirs)) = timeout(REQUEST_TIMEOUT, ask(cluster, &image, broker_id)).await else { continue };
         if theirs != own && last.is_none_or(|last| last.theirs != theirs) {
             warn!(
                 broker_id,
@@ -101,8 +95,7 @@ async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {
     }
 }
 
-/// Returns `None` if the broker refuses to tell.
-async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Result<Option<RetentionDefaults>, ClientError> {
+async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Option<RetentionDefaults> {
     let keys = TIME_KEYS.iter().map(|(key, _)| *key).chain([POLICY_KEY, LIMIT_KEY, BYTES_KEY]);
     let resource = DescribeConfigsResource {
         resource_type: BROKER_RESOURCE,
@@ -110,8 +103,8 @@ async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Result<Option<
         configuration_keys: Some(keys.map(str::to_owned).collect()),
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let response = cluster.peers().connect(image, broker_id).await?.send(&request).await?;
-    Ok(response.results.first().filter(|result| !result.error_code.is_error()).map(|result| {
+    let response = cluster.peers().connect(image, broker_id).await.ok()?.send(&request).await.ok()?;
+    response.results.first().filter(|result| !result.error_code.is_error()).map(|result| {
         let value = |key: &str| result.configs.iter().find(|config| config.name == key)?.value.as_deref();
         // A negative number means no limit.
         let limit = |text: &str| text.trim().parse::<u64>().ok();
@@ -122,5 +115,5 @@ async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Result<Option<
             size_bytes: value(BYTES_KEY).and_then(limit),
             total_limit: value(LIMIT_KEY).and_then(VolumeShare::parse),
         }
-    }))
+    })
 }

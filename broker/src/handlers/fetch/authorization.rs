@@ -9,12 +9,13 @@ use state::acl::{Operation, Resource};
 use crate::context::Context;
 use crate::partition::TopicKey;
 
-/// Requires `Read` on the topic.
+/// Requires `Read` on the topic, except of a broker that compares its replica with this one. It could fetch as a follower too.
 ///
 /// # Errors
 /// `TOPIC_AUTHORIZATION_FAILED`, whether or not the topic exists.
 pub(super) fn authorize_read(context: &Context, topic: &TopicKey) -> Result<(), ErrorCode> {
     match topic {
+        _ if context.is_from_broker() => Ok(()),
         TopicKey::Name(name) => context.check(Operation::Read, Resource::topic(name)),
         TopicKey::Id(id) => context.check_topic(Operation::Read, "", *id),
     }
