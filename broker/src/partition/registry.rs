@@ -277,7 +277,8 @@ impl Partitions {
             opened => opened?,
         };
         // Consent that was not needed must not apply to a later loss.
-        if log.size_bytes() > 0 && std::fs::remove_file(log_dir.accept_loss_file(&name)).is_ok() {
+        if log.size_bytes() > 0 && log_dir.is_loss_accepted(&name) {
+            log_dir.withdraw_consent(&name)?;
             warn!(partition = %name, "removed an accept-loss file: the log opened without it");
         }
         let partition = Arc::new(Partition::new(log, Arc::clone(dir), Arc::clone(&self.shared)));

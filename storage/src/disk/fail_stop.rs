@@ -178,7 +178,6 @@ impl DiskFile for FailStopFile {
     fn modified_ms(&self) -> io::Result<i64> {
         self.file.modified_ms()
     }
-
     fn identity(&self) -> Option<String> {
         self.file.identity()
     }

@@ -217,6 +217,12 @@ impl LogDir {
         matches!(read_file(&*self.shared.disk, &self.accept_loss_file(partition)), Ok(Some(_)))
     }
 
+    /// Durably removes [`LogDir::accept_loss_file`].
+    pub fn withdraw_consent(&self, partition: &TopicPartition) -> Result<(), StorageError> {
+        remove_file(&*self.shared.disk, &self.accept_loss_file(partition))?;
+        self.shared.disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))
+    }
+
     /// If the operator has created `missing-partitions.accept-loss`, replaces that file with consent for each of
     /// `missing`, so that it does not also apply to future losses.
     pub fn apply_consent_for_missing(&self, missing: impl Iterator<Item = TopicPartition>) -> Result<(), StorageError> {
@@ -260,7 +266,7 @@ impl LogDir {
         if log.size_bytes() == 0 && log.log_end_offset() < known_end {
             log.reset_to(known_end)?;
         }
-        remove_file(disk, &self.accept_loss_file(partition))?;
+        self.withdraw_consent(partition)?;
         Ok(log)
     }
 }

@@ -207,8 +207,8 @@ impl LogDir {
     }
 
     /// Returns the broker incarnations that may have used this directory last, as stored by [`LogDir::record_incarnations`];
-    /// empty if none were stored, or if the directory is a file-level copy. If the cluster knows a later incarnation, the directory is a stale copy that lacks
-    /// newer writes.
+    /// empty if none were stored, or if the directory is a file-level copy. If the cluster knows a later incarnation, the
+    /// directory is a stale copy that lacks newer writes.
     pub fn incarnations(&self) -> Result<Vec<Uuid>, StorageError> {
         incarnations::read(&*self.shared.disk, &self.path)
     }
