@@ -18,6 +18,7 @@ use state::cluster::MetadataVersion;
 use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
+use super::dial::{has_moved, open, resolve, wait_for_address_change};
 use super::framed_stream::{FILE_CHUNK, FramedStream, REPLY, REQUEST, ReceivedFrame};
 use super::handshake::{
     HandshakeAttempt, Hello, MemberIdentity, NodeIdentity, UNASSIGNED_NODE_ID, request_confirmation,
@@ -34,14 +35,11 @@ use crate::clock::wall_ms;
 use crate::config::{MemberAddress, NodeRole, QuorumConfig};
 use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::mutex::lock;
-use crate::runtime::{self, TcpStream, blocking};
+use crate::runtime::blocking;
 use crate::types::{Address, Member};
 
 /// The timeout for checking whether a node is still running when another process connects with its identity.
 const DUPLICATE_PROBE_TIMEOUT: Duration = Duration::from_millis(700);
-/// How often the host name is resolved again during a connection attempt. A recreated container gets a new IP address,
-/// and the old one never responds.
-const RESOLVE_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of idle connections per address.
 const IDLE_MAX: usize = 4;
 /// The chunk size for file transfers.
@@ -571,10 +569,6 @@ impl From<&MemberAddress> for Address {
     }
 }
 
-async fn resolve(address: &Address) -> io::Result<Vec<SocketAddr>> {
-    runtime::resolve(&address.host, address.port).await
-}
-
 /// The error for finding `peer` at the address of another member.
 ///
 /// If `peer` has taken the address over, as after a disk replacement, the other member's process has exited, which
@@ -584,54 +578,9 @@ fn wrong_member(address: &Address, peer: &Hello) -> CallError {
     CallError::Unreachable(io::Error::new(kind, format!("{address} now belongs to node {}", peer.node_id)))
 }
 
-/// Whether a name has lost all the addresses that it had `before`. An empty result provides no better address.
-fn has_moved(before: &[SocketAddr], now: &[SocketAddr]) -> bool {
-    !now.is_empty() && !now.iter().any(|address| before.contains(address))
-}
-
-/// Waits until the host name no longer resolves to any address in `resolved`.
-async fn wait_for_address_change<F>(resolved: &[SocketAddr], mut resolve: impl FnMut() -> F)
-where
-    F: Future<Output = io::Result<Vec<SocketAddr>>>,
-{
-    loop {
-        tokio::time::sleep(RESOLVE_INTERVAL).await;
-        if resolve().await.is_ok_and(|now| has_moved(resolved, &now)) {
-            return;
-        }
-    }
-}
-
-/// Tries each resolved address in turn. Returns `ConnectionRefused` only if all of them refuse.
-async fn open(resolved: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name did not resolve to an address");
-    for (i, address) in resolved.iter().enumerate() {
-        match TcpStream::connect(*address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) if i == 0 || error.kind() != ErrorKind::ConnectionRefused => last_error = error,
-            Err(_) => {}
-        }
-    }
-    Err(last_error)
-}
-
 fn read_chunk(file: &dyn DiskFile, position: u64) -> io::Result<Vec<u8>> {
     let mut chunk = vec![0; CHUNK_BYTES];
     let count = file.read_at(&mut chunk, position)?;
     chunk.truncate(count);
     Ok(chunk)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn connection_attempt_restarts_only_when_the_name_resolves_to_new_addresses() {
-        let [old, other, new] = [1, 2, 3].map(|last| SocketAddr::from(([10, 0, 0, last], 9093)));
-        let not_found = || Err(ErrorKind::NotFound.into());
-        let mut results = [Ok(vec![other, old]), not_found(), Ok(vec![new])].into_iter();
-        wait_for_address_change(&[old], || std::future::ready(results.next().unwrap())).await;
-        assert_eq!(results.len(), 0);
-    }
 }

@@ -6,6 +6,7 @@
 //! sender's log position (`peer_positions.rs`) and time (`peer_clocks.rs`).
 
 pub(crate) mod connection_pool;
+mod dial;
 pub(crate) mod framed_stream;
 pub(crate) mod handshake;
 pub(crate) mod member_map;
