@@ -12,6 +12,9 @@ NODES = int(os.environ.get("NODES", "1"))
 TIMEOUT_S = 30
 # The clients' event loops log these warnings on an overloaded machine, whichever broker they use.
 SLOW_EVENT_LOOP = re.compile(r"WARNING asyncio: Executing .* took |WARNING kafka\.net\.selector: Task .* ran for ")
+# kafka-python's reader sometimes wakes up once more after the client itself has closed the socket. A connection that the
+# broker closes or resets is logged before the transport counts as closed.
+READ_AFTER_OWN_CLOSE = re.compile(r"ERROR kafka\.net\.transport: <\w+ \[none\] \(closed\)>: Error receiving network data")
 CODECS = ["none", "gzip", "snappy", "lz4", "zstd"]
 
 
@@ -24,7 +27,7 @@ class ClientLog(logging.Handler):
 
     def emit(self, record):
         line = f"{record.levelname} {record.name}: {record.getMessage()}"
-        if not SLOW_EVENT_LOOP.match(line):
+        if not (SLOW_EVENT_LOOP.match(line) or READ_AFTER_OWN_CLOSE.match(line)):
             self.lines.append(line)
 
 
