@@ -7,28 +7,38 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, try_join_all};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::bucket_url::{BucketUrl, DEFAULT_TIMEOUT, Location, is_valid_key};
 use crate::cloud::{self, Environment};
 use crate::directory::DirectoryStore;
 use crate::memory::MemoryStore;
-use crate::store::Store;
+use crate::progress::unless_stalled;
+use crate::store::{Page, Store};
+use crate::upload_window::UploadWindow;
 use crate::{BucketError, ErrorKind, ObjectInfo};
 
 /// The longest wait before each retry. These retries cover brief faults; callers handle outages.
 const BACKOFFS_MS: [u64; 3] = [50, 150, 450];
 /// The number of concurrent requests to a store that cannot delete in bulk.
 const CONCURRENT_SINGLE_DELETES: usize = 8;
+/// Smaller objects do not wait for other uploads.
+const LARGE_UPLOAD_BYTES: u64 = 256 << 10;
+/// An upload should take at most the timeout divided by this.
+const UPLOAD_TARGET_DIVISOR: u32 = 4;
 
 /// A bucket and a key prefix. Clones share connections and counters.
 #[derive(Clone)]
-pub struct Bucket(Arc<Shared>);
+pub struct Bucket {
+    shared: Arc<Shared>,
+    is_read_only: bool,
+}
 
 struct Shared {
     name: String,
     store: Box<dyn Store>,
     timeout: Duration,
+    uploads: UploadWindow,
     counts: Mutex<RequestCounts>,
 }
 
@@ -71,14 +81,37 @@ impl Bucket {
     }
 
     fn new(name: String, store: Box<dyn Store>, timeout: Duration) -> Bucket {
-        Bucket(Arc::new(Shared { name, store, timeout, counts: Mutex::default() }))
+        let uploads = UploadWindow::new(timeout / UPLOAD_TARGET_DIVISOR);
+        let shared = Arc::new(Shared { name, store, timeout, uploads, counts: Mutex::default() });
+        Bucket { shared, is_read_only: false }
+    }
+
+    /// Returns a handle that refuses to write or delete, whatever its credentials allow.
+    #[must_use]
+    pub fn into_read_only(self) -> Bucket {
+        Bucket { is_read_only: true, ..self }
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
+    fn check_writable(&self, key: &str) -> Result<(), BucketError> {
+        if self.is_read_only {
+            Err(BucketError::config("the bucket is opened for reading only"))
+        } else {
+            check_key(key)
+        }
     }
 
     /// Atomically writes the concatenation of `parts`. The object is durable on return.
     pub async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), BucketError> {
-        check_key(key)?;
-        self.request(|counts| counts.puts += 1, &|| self.0.store.put(key, &parts)).await?;
-        self.counts().uploaded_bytes += parts.iter().map(|part| part.len() as u64).sum::<u64>();
+        self.check_writable(key)?;
+        let size_bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
+        let attempt = || self.shared.store.put(key, &parts);
+        let upload = self.request(|counts| counts.puts += 1, &attempt);
+        if size_bytes < LARGE_UPLOAD_BYTES { upload.await } else { self.shared.uploads.run(upload).await }?;
+        self.counts().uploaded_bytes += size_bytes;
         Ok(())
     }
 
@@ -90,37 +123,59 @@ impl Bucket {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let bytes = self.request(|counts| counts.gets += 1, &|| self.0.store.get(key, range.clone())).await?;
+        let bytes = self.request(|counts| counts.gets += 1, &|| self.shared.store.get(key, range.clone())).await?;
         self.counts().downloaded_bytes += bytes.len() as u64;
         Ok(bytes)
     }
 
     /// Visits every object below `directory`, in any order. A trailing slash is optional, and `""` lists everything.
     pub async fn list(&self, directory: &str, visit: &mut (dyn FnMut(ObjectInfo) + Send)) -> Result<(), BucketError> {
+        let mut token = None;
+        loop {
+            let page = self.list_page(directory, token).await?;
+            page.objects.into_iter().for_each(&mut *visit);
+            token = page.next;
+            if token.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Deletes the objects below `directory` that `selects`, with one listing however many there are.
+    pub async fn delete_where(
+        &self,
+        directory: &str,
+        selects: &mut (dyn FnMut(&ObjectInfo) -> bool + Send),
+    ) -> Result<(), BucketError> {
+        let mut token = None;
+        loop {
+            let page = self.list_page(directory, token).await?;
+            self.delete(page.objects.into_iter().filter(&mut *selects).map(|object| object.key).collect()).await?;
+            token = page.next;
+            if token.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn list_page(&self, directory: &str, token: Option<String>) -> Result<Page, BucketError> {
         let mut prefix = directory.trim_end_matches('/').to_owned();
         if !prefix.is_empty() {
             check_key(&prefix)?;
             prefix.push('/');
         }
-        let mut token = None;
-        loop {
-            let page =
-                self.request(|counts| counts.lists += 1, &|| self.0.store.list(&prefix, token.as_deref())).await?;
-            page.objects.into_iter().for_each(&mut *visit);
-            if page.next.is_none() {
-                return Ok(());
-            }
-            if page.next == token {
-                return Err(BucketError::unavailable("the store repeats a page of its listing: check the store's log"));
-            }
-            token = page.next;
+        let page =
+            self.request(|counts| counts.lists += 1, &|| self.shared.store.list(&prefix, token.as_deref())).await?;
+        if page.next.is_some() && page.next == token {
+            return Err(BucketError::unavailable("the store repeats a page of its listing: check the store's log"));
         }
+        Ok(page)
     }
 
     /// Deletes objects in any order. A missing key is not an error. After a failure, any subset may have been deleted.
     pub async fn delete(&self, keys: Vec<String>) -> Result<(), BucketError> {
-        keys.iter().try_for_each(|key| check_key(key))?;
-        let per_request = self.0.store.keys_per_delete();
+        keys.iter().try_for_each(|key| self.check_writable(key))?;
+        let per_request = self.shared.store.keys_per_delete();
         for round in keys.chunks(per_request.max(CONCURRENT_SINGLE_DELETES)) {
             self.delete_concurrently(round, per_request).await?;
         }
@@ -129,7 +184,7 @@ impl Bucket {
 
     fn delete_concurrently<'a>(&'a self, keys: &'a [String], per_request: usize) -> Request<'a, Vec<()>> {
         Box::pin(try_join_all(keys.chunks(per_request).map(|batch| async move {
-            self.request(|counts| counts.deletes += 1, &|| self.0.store.delete(batch)).await
+            self.request(|counts| counts.deletes += 1, &|| self.shared.store.delete(batch)).await
         })))
     }
 
@@ -139,10 +194,10 @@ impl Bucket {
     }
 
     fn counts(&self) -> MutexGuard<'_, RequestCounts> {
-        self.0.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs `attempt` with retries. Retries stop once one timeout has elapsed, which bounds the total at about two.
+    /// Runs `attempt` with retries. No retry starts once one timeout has elapsed.
     async fn request<'a, T>(
         &self,
         count: fn(&mut RequestCounts),
@@ -152,15 +207,15 @@ impl Bucket {
         let mut backoffs_ms = BACKOFFS_MS.into_iter();
         loop {
             count(&mut self.counts());
-            let error = match timeout(self.0.timeout, attempt()).await {
-                Ok(Ok(value)) => return Ok(value),
-                Ok(Err(error)) => error,
-                Err(_) => BucketError::unavailable(
+            let error = match unless_stalled(self.shared.timeout, attempt()).await {
+                Some(Ok(value)) => return Ok(value),
+                Some(Err(error)) => error,
+                None => BucketError::unavailable(
                     "the request timed out: check the store and the network, or raise timeout.ms in the bucket URL",
                 ),
             };
             self.counts().failures += u64::from(error.kind != ErrorKind::NotFound);
-            let may_retry = error.kind == ErrorKind::Unavailable && started.elapsed() < self.0.timeout;
+            let may_retry = error.kind == ErrorKind::Unavailable && started.elapsed() < self.shared.timeout;
             let Some(backoff_ms) = backoffs_ms.next().filter(|_| may_retry) else { return Err(error) };
             sleep(Duration::from_millis(fastrand::u64(backoff_ms / 2..=backoff_ms))).await;
         }
@@ -180,12 +235,12 @@ fn check_key(key: &str) -> Result<(), BucketError> {
 /// Shows the URL without its query.
 impl fmt::Display for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.name)
+        f.write_str(&self.shared.name)
     }
 }
 
 impl fmt::Debug for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Bucket").field(&self.0.name).finish()
+        f.debug_tuple("Bucket").field(&self.shared.name).finish()
     }
 }

@@ -3,7 +3,7 @@
 //! The `object_store` crate builds and signs the cloud requests and obtains credentials. This crate adds the transport,
 //! deadlines, retries and error messages. No `object_store` type is public, so its generic code is compiled only here.
 //!
-//! Invariants: every attempt has a deadline, every response has a size limit, and no task runs between calls.
+//! Invariants: every attempt ends when it stalls, every response has a size limit, and no task runs between calls.
 //! A write or deletion that failed may still take effect later.
 //!
 //! Start at `bucket.rs`.
@@ -14,7 +14,9 @@ mod cloud;
 mod directory;
 mod error;
 mod memory;
+mod progress;
 mod store;
+mod upload_window;
 
 pub use bucket::{Bucket, RequestCounts};
 pub use bucket_url::{check_url, directory_of};

@@ -31,6 +31,10 @@ pub enum Mode {
     Hanging,
     /// Responds with 403 AccessDenied.
     Denying,
+    /// Like `Denying`, except for reads and listings.
+    ReadOnly,
+    /// Like `Healthy`, but requires a checksum with every upload, as a bucket with Object Lock does.
+    Locked,
     /// Like `Healthy`, but drops the content of large objects, for benchmarks that exclude the cost of the store.
     Discarding,
 }
@@ -127,7 +131,11 @@ fn handle(state: &Mutex<State>, request: Request) -> Response {
     let mode = lock(state).mode;
     match mode {
         Mode::Discarding if request.body.len() > 1 << 20 => Response::new(200, &[ETAG], ""),
-        Mode::Discarding | Mode::Healthy => lock(state).apply(request),
+        Mode::ReadOnly if request.method != "GET" => error(403, "AccessDenied"),
+        Mode::Locked if request.method == "PUT" && request.header("x-amz-checksum-sha256").is_none() => {
+            error(400, "InvalidRequest")
+        }
+        Mode::Discarding | Mode::Healthy | Mode::Locked | Mode::ReadOnly => lock(state).apply(request),
         Mode::Flaky => handle_with_faults(state, request),
         Mode::Down => Response::none(),
         Mode::Hanging => {

@@ -22,6 +22,7 @@ use tower_service::Service;
 use super::Environment;
 use super::failures::root_cause;
 use crate::BucketError;
+use crate::progress::MeteredSocket;
 
 pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
@@ -49,7 +50,7 @@ impl Dialer {
     /// Connects to the origin of `uri`. Messages call it `server`.
     pub(super) async fn connect(&self, uri: &Uri, server: &str) -> Result<Box<dyn Socket>, BucketError> {
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let stream = self.connect_tcp(uri, host, server).await?;
+        let stream = MeteredSocket::new(self.connect_tcp(uri, host, server).await?);
         if uri.scheme_str() != Some("https") {
             return Ok(Box::new(stream));
         }

@@ -51,6 +51,11 @@ impl Rejection {
         self.status == StatusCode::NOT_FOUND && matches!(self.code.as_deref(), Some("NoSuchKey" | "BlobNotFound"))
     }
 
+    /// Stores agree on the status with which they demand a checksum, but not on the code.
+    pub(super) fn may_ask_for_checksum(&self) -> bool {
+        self.status == StatusCode::BAD_REQUEST && self.explain().kind == ErrorKind::Config
+    }
+
     fn explain(&self) -> BucketError {
         use ErrorKind::{Config, Denied, Unavailable};
         let set_region = self.region.as_ref().map(|region| format!("set region={region} in the bucket URL"));

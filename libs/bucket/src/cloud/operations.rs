@@ -1,6 +1,7 @@
 //! Implements `Store` with an `object_store` client.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,16 +14,29 @@ use object_store::{GetOptions, ObjectStore, PutOptions};
 use super::failures::{Rejection, explain, find_cause};
 use super::transport::{Listing, ObjectRead};
 use crate::store::{Page, Store};
-use crate::{BucketError, ObjectInfo};
+use crate::{BucketError, ErrorKind, ObjectInfo};
 
 /// The client is a type parameter so that the linker can drop unused operations, such as multipart uploads.
 pub(super) struct CloudStore<Client> {
-    pub(super) client: Client,
-    pub(super) prefix: String,
-    pub(super) keys_per_delete: usize,
+    client: Client,
+    prefix: String,
+    keys_per_delete: usize,
+    /// A client that sends a checksum with each upload, as Object Lock requires. It is used only where uploads fail without
+    /// one, because hashing costs more than sending, and some stores reject the header.
+    checksum_client: Option<Client>,
+    needs_checksum: AtomicBool,
 }
 
 impl<Client> CloudStore<Client> {
+    pub(super) fn new(client: Client, prefix: &str, keys_per_delete: usize) -> CloudStore<Client> {
+        let (prefix, needs_checksum) = (prefix.to_owned(), AtomicBool::new(false));
+        CloudStore { client, prefix, keys_per_delete, checksum_client: None, needs_checksum }
+    }
+
+    pub(super) fn with_checksum_client(self, client: Client) -> CloudStore<Client> {
+        CloudStore { checksum_client: Some(client), ..self }
+    }
+
     fn path(&self, key: &str) -> object_store::Result<Path> {
         Ok(Path::parse(format!("{}{key}", self.prefix))?)
     }
@@ -31,8 +45,27 @@ impl<Client> CloudStore<Client> {
 #[async_trait]
 impl<Client: ObjectStore + PaginatedListStore> Store for CloudStore<Client> {
     async fn put(&self, key: &str, parts: &[Bytes]) -> Result<(), BucketError> {
-        let (path, payload) = (self.path(key).map_err(explain)?, parts.iter().cloned().collect());
-        self.client.put_opts(&path, payload, PutOptions::default()).await.map(drop).map_err(explain)
+        let path = self.path(key).map_err(explain)?;
+        let payload = || parts.iter().cloned().collect();
+        let Some(checksum_client) = &self.checksum_client else {
+            return self.client.put_opts(&path, payload(), PutOptions::default()).await.map(drop).map_err(explain);
+        };
+        let mut first_error = None;
+        if !self.needs_checksum.load(Ordering::Relaxed) {
+            match self.client.put_opts(&path, payload(), PutOptions::default()).await {
+                Err(error) if find_cause(&error).is_some_and(Rejection::may_ask_for_checksum) => {
+                    first_error = Some(error)
+                }
+                result => return result.map(drop).map_err(explain),
+            }
+        }
+        let result = checksum_client.put_opts(&path, payload(), PutOptions::default()).await;
+        self.needs_checksum.fetch_or(result.is_ok(), Ordering::Relaxed);
+        result.map(drop).map_err(|error| match (explain(error), first_error) {
+            // The checksum was not what the store objected to.
+            (error, Some(first_error)) if error.kind != ErrorKind::Unavailable => explain(first_error),
+            (error, _) => error,
+        })
     }
 
     async fn get(&self, key: &str, range: Range<u64>) -> Result<Bytes, BucketError> {

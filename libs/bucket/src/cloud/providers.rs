@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{ClientConfigKey, RetryConfig};
@@ -56,14 +56,14 @@ fn s3(location: &CloudLocation, environment: &Environment<'_>) -> Result<Box<dyn
         // TLS already protects the body, and hashing it would cost more CPU time than sending it.
         builder = builder.with_unsigned_payload(!is_plaintext);
     }
-    let client = builder
+    let builder = builder
         .with_bucket_name(&location.bucket)
         .with_allow_http(true)
         .with_retry(no_retries())
-        .with_http_connector(Transport::new(environment, &["AWS_CA_BUNDLE", "SSL_CERT_FILE"]))
-        .build()
-        .map_err(|error| explain_configuration(&error, "AWS"))?;
-    Ok(Box::new(CloudStore { client, prefix: location.prefix.clone(), keys_per_delete }))
+        .with_http_connector(Transport::new(environment, &["AWS_CA_BUNDLE", "SSL_CERT_FILE"]));
+    let build = |builder: AmazonS3Builder| builder.build().map_err(|error| explain_configuration(&error, "AWS"));
+    let store = CloudStore::new(build(builder.clone())?, &location.prefix, keys_per_delete);
+    Ok(Box::new(store.with_checksum_client(build(builder.with_checksum_algorithm(Checksum::SHA256))?)))
 }
 
 fn google(location: &CloudLocation, environment: &Environment<'_>) -> Result<Box<dyn Store>, BucketError> {
@@ -97,7 +97,7 @@ fn google(location: &CloudLocation, environment: &Environment<'_>) -> Result<Box
                  service account's JSON key, or GOOGLE_SERVICE_ACCOUNT_KEY to its contents",
             )
         })?;
-    Ok(Box::new(CloudStore { client, prefix: location.prefix.clone(), keys_per_delete: 1 }))
+    Ok(Box::new(CloudStore::new(client, &location.prefix, 1)))
 }
 
 fn azure(location: &CloudLocation, environment: &Environment<'_>) -> Result<Box<dyn Store>, BucketError> {
@@ -134,7 +134,7 @@ fn azure(location: &CloudLocation, environment: &Environment<'_>) -> Result<Box<
         .with_http_connector(Transport::new(environment, &["SSL_CERT_FILE"]))
         .build()
         .map_err(|error| explain_configuration(&error, "AZURE"))?;
-    Ok(Box::new(CloudStore { client, prefix: location.prefix.clone(), keys_per_delete: 256 }))
+    Ok(Box::new(CloudStore::new(client, &location.prefix, 256)))
 }
 
 /// `Bucket` retries instead, because `object_store` logs every retry at INFO.

@@ -1,6 +1,6 @@
 //! The HTTP/1.1 transport of `object_store`, with a pool of idle connections.
 //!
-//! A request drives its own connection, with no background task. Dropping the request at its deadline therefore closes
+//! A request drives its own connection, with no background task. Dropping a request that has stalled therefore closes
 //! the socket and frees the payload at once, even if the server has stopped reading.
 
 use std::fmt;

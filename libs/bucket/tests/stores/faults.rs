@@ -1,9 +1,12 @@
 //! Failing, slow and misconfigured stores.
 
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use test_support::fake_s3::{Mode, error};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::time::sleep;
 
 use super::*;
 
@@ -108,4 +111,71 @@ async fn a_connection_is_reused_until_the_server_closes_it() {
     }
     let peers: Vec<_> = requests.try_iter().map(|request| request.peer).collect();
     assert!(peers[0] == peers[1] && peers[1] != peers[2], "{peers:?}");
+}
+
+#[tokio::test]
+async fn a_slow_transfer_may_take_many_timeouts_but_a_trickle_may_not() {
+    const SIZE_BYTES: usize = 4 << 20;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    socket2::SockRef::from(&listener).set_recv_buffer_size(64 << 10).unwrap();
+    let url = format!("s3://name?endpoint=http://{}&timeout.ms=1000", listener.local_addr().unwrap());
+    let (bucket, started) = (open(&url, &[("AWS_UNSIGNED_PAYLOAD", "true")]), Instant::now());
+    let receive_slowly = async {
+        let (mut socket, mut buffer) = (listener.accept().await.unwrap().0, vec![0; 64 << 10]);
+        // The payload's only nonzero byte is its last.
+        while let count = socket.read(&mut buffer).await.unwrap()
+            && buffer[count - 1] != u8::MAX
+        {
+            sleep(Duration::from_micros(count as u64 * 3 / 5)).await; // the link's speed
+        }
+        socket
+            .write_all(b"HTTP/1.1 200 OK\r\nETag: 0\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+            .await
+            .unwrap();
+    };
+    let parts = vec![vec![0; SIZE_BYTES].into(), vec![u8::MAX].into()];
+    tokio::join!(bucket.put("a", parts), receive_slowly).0.unwrap();
+    assert!(started.elapsed() > Duration::from_secs(2) && bucket.request_counts().puts == 1);
+
+    let trickle = async {
+        let mut socket = listener.accept().await.unwrap().0;
+        socket
+            .write_all(b"HTTP/1.1 206 OK\r\nContent-Length: 999\r\nContent-Range: bytes 0-998/999\r\n\r\n")
+            .await
+            .unwrap();
+        while socket.write_all(b"0").await.is_ok() {
+            sleep(Duration::from_millis(50)).await; // the link's speed
+        }
+    };
+    assert_fails(tokio::join!(bucket.get("a", 0..999), trickle).0, ErrorKind::Unavailable, "timed out");
+}
+
+#[tokio::test]
+async fn a_checksum_is_sent_once_the_store_has_demanded_one() {
+    let (server, requests) = recording(|request| match request.header("x-amz-checksum-sha256") {
+        None if request.path.ends_with("locked") => error(400, "InvalidRequest"),
+        _ => accept_put(request),
+    });
+    let bucket = open(&url("s3", &server), &[]);
+    for key in ["a", "locked", "b"] {
+        put(&bucket, key).await.unwrap();
+    }
+    let checksums: Vec<_> =
+        requests.try_iter().map(|request| request.header("x-amz-checksum-sha256").map(str::to_owned)).collect();
+    let expected = Some("hNiYd/DUBB77a/kaFvAkjy/Vc+avBcGflr7bn4gveII=".to_owned());
+    assert_eq!(checksums, [None, None, expected.clone(), expected]);
+}
+
+#[tokio::test]
+async fn a_selective_deletion_lists_each_page_once_and_a_read_only_handle_changes_nothing() {
+    let store = FakeS3::start(0);
+    (0..1000).for_each(|index| store.set_object(&format!("p/d/{index}"), Vec::new()));
+    let bucket = open(&store.url("p"), &[]);
+    bucket.delete_where("d", &mut |object| !object.key.ends_with('7')).await.unwrap();
+    assert_eq!((store.keys().len(), bucket.request_counts().lists), (100, 10));
+
+    let bucket = bucket.into_read_only();
+    assert_fails(put(&bucket, "a").await, ErrorKind::Config, "reading only");
+    assert_fails(bucket.delete_where("d", &mut |_| true).await, ErrorKind::Config, "reading only");
+    assert_eq!(keys(&bucket, "").await.unwrap().len(), 100);
 }
