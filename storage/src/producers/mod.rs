@@ -221,7 +221,11 @@ impl ProducerStates {
         if marker.is_none() && batch.record_count() > 0 {
             return None;
         }
-        let id = batch.producer_id();
+        let (id, epoch) = (batch.producer_id(), batch.producer_epoch());
+        let ends_earlier_epoch = self
+            .producers
+            .get(&id)
+            .is_some_and(|producer| producer.txn_first_offset.is_some() && producer.epoch < epoch);
         let producer = self.entry(batch, now_ms);
         // Kafka's log cleaner removes the record from the marker of a fully compacted transaction. Such an empty marker
         // only updates the producer epoch, which `entry` has taken from the batch header.
@@ -229,7 +233,10 @@ impl ProducerStates {
         producer.coordinator_epoch = marker.coordinator_epoch;
         producer.last_timestamp = batch.max_timestamp();
         let first_offset = producer.txn_first_offset.take();
-        self.verifications.remove(id);
+        // With transaction version 2, the next transaction has the marker's epoch, and may be waiting for this marker.
+        if !(ends_earlier_epoch && self.verifications.is_for_epoch(id, epoch)) {
+            self.verifications.remove(id);
+        }
         let first_offset = first_offset?;
         self.open_txns.remove(&first_offset);
         let last_offset = batch.last_offset();

@@ -113,6 +113,11 @@ impl Verifications {
         Some(if entry.supports_epoch_bump && !has_batches { 0 } else { entry.lowest_sequence })
     }
 
+    /// Whether the producer's pending verification is for the one transaction that has this epoch.
+    pub(super) fn is_for_epoch(&self, producer_id: i64, epoch: i16) -> bool {
+        self.entries.get(&producer_id).is_some_and(|entry| entry.supports_epoch_bump && entry.epoch == epoch)
+    }
+
     pub(super) fn remove(&mut self, producer_id: i64) {
         self.entries.remove(&producer_id);
     }

@@ -133,6 +133,28 @@ fn transaction_starts_only_with_a_valid_verification_guard() {
 }
 
 #[test]
+fn marker_of_the_previous_transaction_keeps_the_guard_of_the_next() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    let verify = |epoch| {
+        let request = VerificationRequest { producer_id: 1, epoch, sequence: 0, supports_epoch_bump: true };
+        let Verification::Needed(guard) = log.begin_verification(request, NOW_MS).unwrap() else { panic!("{epoch}") };
+        TransactionCheck::Verified(guard)
+    };
+    let send = |epoch, check| {
+        log.append(batch((1, epoch), 0, true, &[pair("a")], NOW_MS), 0, AppendOrigin::Client, check, NOW_MS)
+    };
+    send(0, verify(0)).unwrap();
+    let early = verify(1);
+    end_txn(&log, 1, 1, true);
+    send(1, early).unwrap();
+    end_txn(&log, 1, 2, true);
+    let late = verify(2);
+    end_txn(&log, 1, 2, false);
+    assert!(send(2, late).is_err(), "this marker may have ended the verified transaction");
+}
+
+#[test]
 fn later_batch_cannot_overtake_one_awaiting_verification() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_first_partition(&disk, path.path(), config());

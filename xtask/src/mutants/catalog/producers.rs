@@ -106,8 +106,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "guard-outlives-its-transaction",
         file: "storage/src/producers/mod.rs",
-        find: "        let first_offset = producer.txn_first_offset.take();\n        self.verifications.remove(id);\n",
-        replace: "        let first_offset = producer.txn_first_offset.take();\n",
+        find: "if !(ends_earlier_epoch && self.verifications.is_for_epoch(id, epoch)) {",
+        replace: "if ends_earlier_epoch && !self.verifications.is_for_epoch(id, epoch) {",
         package: "storage",
         target: "logs",
         test: "transaction_rules::transaction_starts_only_with_a_valid_verification_guard",
