@@ -20,9 +20,8 @@ pub(crate) fn build(suite: &str, release: &str) -> Option<PathBuf> {
     for file in tests.chain(fs::read_dir(sources.join("versions").join(release)).unwrap().flatten()) {
         fs::copy(file.path(), directory.join(file.file_name())).unwrap();
     }
-    let mut go = Command::new("go");
-    go.args(["test", "-c", "-ldflags=-s", "-o", &format!("{suite}.test"), "."]);
-    go.env("CGO_ENABLED", "0").env("GOTOOLCHAIN", "local").env("GOFLAGS", "-mod=readonly");
+    let mut go = Command::new("bash");
+    go.args(["-c", r#"source "$0/../go.sh" && go test -vet=off -c -o "$1.test" ."#]).arg(sources).arg(suite);
     let built = go.current_dir(&directory).stdin(Stdio::null()).output().unwrap();
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     Some(directory)
