@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::podman::{Container, ContainerSpec, READY, image};
+use crate::podman::{Container, ContainerSpec, READY, image, image_alone};
 
 /// Minimal pod resource limits.
 const SMALL_POD_LIMITS: &[&str] =
@@ -25,7 +25,7 @@ fn cpu_ms(pid: u32) -> u64 {
 
 #[test]
 fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
-    let Some(image) = image() else { return };
+    let Some((image, _alone)) = image_alone() else { return };
     let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, ..ContainerSpec::default() });
     let out = container.wait_for(READY);
     // The printed time includes podman's startup on a busy machine. The broker logs its own startup time.

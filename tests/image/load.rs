@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::podman::{Container, ContainerSpec, READY, Sidecar, image};
+use crate::podman::{Container, ContainerSpec, READY, Sidecar, image_alone};
 
 /// Total rate of all producers.
 const BYTES_PER_SECOND: u64 = 60_000_000;
@@ -51,7 +51,7 @@ fn rate_mb(report: &str) -> f64 {
 
 #[test]
 fn sustains_60_mb_per_second_within_64_mib_of_memory() {
-    let Some(image) = image() else { return };
+    let Some((image, _alone)) = image_alone() else { return };
     let seconds = std::env::var("OTTLA_IMAGE_LOAD_S").map_or(DEFAULT_LOAD_SECONDS, |text| text.parse().unwrap());
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     std::os::unix::fs::chown(directory.path(), Some(1001), Some(0)).unwrap();

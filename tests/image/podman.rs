@@ -1,10 +1,11 @@
 //! Runs containers of the image under test.
 
+use std::cell::RefCell;
 use std::io::Read;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
 /// Timeout for any wait, on a machine that is busy with other tests.
@@ -14,8 +15,28 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The line that the image prints when it is ready.
 pub(crate) const READY: &str = "Transitioning from RECOVERY to RUNNING";
 
+/// Every test shares this lock until its thread ends, except those that measure time.
+static MACHINE: RwLock<()> = RwLock::new(());
+
+thread_local! {
+    static SHARED_MACHINE: RefCell<Option<RwLockReadGuard<'static, ()>>> = const { RefCell::new(None) };
+}
+
 /// The name of the loaded image, or `None`, with the reason printed, when these tests cannot run.
 pub(crate) fn image() -> Option<&'static str> {
+    let share = || MACHINE.read().unwrap_or_else(PoisonError::into_inner);
+    SHARED_MACHINE.with_borrow_mut(|guard| _ = guard.get_or_insert_with(share));
+    loaded_image()
+}
+
+/// Like [`image`], for a test that measures time. No other test runs until the guard is dropped.
+pub(crate) fn image_alone() -> Option<(&'static str, RwLockWriteGuard<'static, ()>)> {
+    // With one test thread, an earlier test's share is still there.
+    SHARED_MACHINE.take();
+    Some((loaded_image()?, MACHINE.write().unwrap_or_else(PoisonError::into_inner)))
+}
+
+fn loaded_image() -> Option<&'static str> {
     static LOADED: OnceLock<Result<String, String>> = OnceLock::new();
     let Ok(path) = std::env::var("OTTLA_IMAGE") else {
         println!("skipped: OTTLA_IMAGE is not set; run cargo xtask image test");
