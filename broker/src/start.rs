@@ -278,6 +278,8 @@ async fn join_cluster(
     if source.is_joining() {
         let (data_dir, address) = (config.data_dir().clone(), quorum.controller_address());
         standalone_or_cluster::blocking(move || member_marker::write(&data_dir, address)).await??;
+    } else if is_new_dir {
+        restore::note_pending(config)?;
     }
     // Log an invalid dynamic setting and start with the static configuration. Failing would leave no way to fix the
     // setting, because deleting it requires a running broker.

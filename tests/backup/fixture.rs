@@ -8,11 +8,13 @@ use std::process::Command;
 use client::{Acks, Cluster, Consumer, OutgoingRecord, Producer, TopicPartition};
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::records::Codec;
-use test_support::backup::broker_command;
 pub(crate) use test_support::backup::metric;
+use test_support::backup::{broker_command, run};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::fake_s3::FakeS3;
 
+/// A bootstrap address for the commands that need only the bucket.
+pub(crate) const NO_CLUSTER: &str = "127.0.0.1:1";
 pub(crate) const RESTORE: &str = "ottla.restore=latest";
 pub(crate) const FREQUENT_POINTS: &str = "ottla.backup.interval.ms=100";
 pub(crate) const SHORT_RETENTION: &str = "ottla.backup.retention.ms=1000";
@@ -91,6 +93,13 @@ pub(crate) async fn fetch(cluster: &Cluster, version: i16, offsets: &[(&str, i64
     };
     let response = cluster.any().await.unwrap().send_version(&request, version).await.unwrap();
     response.responses.into_iter().flat_map(|topic| topic.partitions).collect()
+}
+
+/// The generations in a bucket, oldest first.
+pub(crate) fn generations(url: &str) -> Vec<String> {
+    let listed = run(NO_CLUSTER, &format!("backup list -o json --bucket {url}"));
+    let listed: Vec<serde_json::Value> = serde_json::from_str(&listed).unwrap();
+    listed.iter().map(|row| row["generation"].as_str().unwrap().to_owned()).collect()
 }
 
 /// The keys below a top-level directory of the backup.

@@ -2,16 +2,10 @@
 
 use std::process::Command;
 
-use serde_json::Value;
 use test_support::backup::{TIERED, assert_fails, await_eviction, run, wait_until};
 use test_support::topics::create_topic;
 
 use crate::fixture::*;
-
-fn generations(address: &str) -> Vec<String> {
-    let listed: Vec<Value> = serde_json::from_str(&run(address, "backup list -o json")).unwrap();
-    listed.iter().map(|row| row["generation"].as_str().unwrap().to_owned()).collect()
-}
 
 #[tokio::test]
 async fn a_second_cluster_writes_nothing_and_can_still_be_restored() {
@@ -34,10 +28,10 @@ async fn a_second_cluster_writes_nothing_and_can_still_be_restored() {
 async fn clusters_that_started_on_one_prefix_at_the_same_time_are_reported() {
     let (store, url) = store();
     let ((broker, _), (other, _)) =
-        (start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await, start(&store.url("other"), &[]).await);
+        (start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await, start(&store.url("other"), &[FREQUENT_POINTS]).await);
     run(&broker.address, "backup now");
     run(&other.address, "backup now");
-    let generation = generations(&other.address).remove(0);
+    let generation = generations(&store.url("other")).remove(0);
     drop(other);
     // The other cluster's objects appear after this one has found the prefix empty.
     let (points, rest): (Vec<_>, Vec<_>) =
@@ -48,7 +42,7 @@ async fn clusters_that_started_on_one_prefix_at_the_same_time_are_reported() {
     broker.await_line(&["ERROR", "also holds the backup of another cluster", &generation]);
     assert_fails(&broker.address, "doctor --read-only", "also holds the backup of another cluster");
     run(&broker.address, "backup now");
-    assert_eq!(generations(&broker.address).len(), 2);
+    assert_eq!(generations(&url).len(), 2);
 
     run(&broker.address, &format!("backup delete {generation} --execute --force"));
     wait_until("the problem ends", || metric(&broker, "ottla_backup_problems") == 0.0);
@@ -70,7 +64,7 @@ async fn a_drill_changes_nothing_and_is_never_restored_by_accident() {
     await_eviction(&drill.address, "events");
     assert_records(&drill_cluster, "events", 0..400).await;
     run(&drill.address, "topic delete events");
-    let [first, second] = &generations(&original.address)[..] else { panic!() };
+    let [first, second] = &generations(&url)[..] else { panic!() };
     wait_until("the drill has deleted its slices", || keys(&store, &format!("slices/{second}")).is_empty());
     assert!(before.iter().all(|key| store.object(key).is_some()));
 
@@ -101,14 +95,16 @@ async fn a_successor_keeps_the_tiered_records_that_its_ancestor_deletes() {
     run(&original.address, "backup now");
     let (successor, cluster) = start(&url, &[RESTORE, FREQUENT_POINTS, SHORT_RETENTION]).await;
     run(&successor.address, "backup now");
-    let first = generations(&original.address).remove(0);
+    let first = generations(&url).remove(0);
     let inherited = || keys(&store, &format!("slices/{first}")).len();
     let (count, original) = (inherited(), original.restart_with(&[FREQUENT_POINTS, SHORT_RETENTION]));
     run(&original.address, "topic delete events");
     run(&original.address, "topic delete plain");
     wait_until("the original has deleted slices", || inherited() < count);
     drop(original);
-    run(&successor.address, &format!("backup delete {first} --execute --force"));
+    let (second, delete) = (generations(&url).remove(1), format!("backup delete {first} --execute --force"));
+    assert_fails(&successor.address, &delete, &format!("that generation {second} depends on"));
+    run(&successor.address, &format!("{delete} --replaced-by {second}"));
     assert_records(&cluster, "events", 0..300).await;
     run(&successor.address, "backup restore-topic plain --as copy");
     assert_records(&cluster, "copy", 0..300).await;
@@ -135,7 +131,9 @@ async fn a_rolled_back_data_directory_continues_in_a_new_generation() {
     run(&broker.address, "backup now");
     run(&broker.address, &format!("backup restore-topic orders --at {time} --as newer"));
     assert_records(&cluster, "newer", 0..400).await;
-    let (_restored, cluster) = start(&url, &[RESTORE]).await;
+    let (directory, newer) = (tempfile::tempdir().unwrap(), generations(&url).remove(1));
+    assert!(failed_start(&url, directory.path(), &[RESTORE]).contains("the history has branched"));
+    let (_restored, cluster) = start(&url, &[RESTORE, &format!("ottla.restore.generation={newer}")]).await;
     assert_records(&cluster, "orders", 0..200).await;
 }
 
@@ -153,14 +151,30 @@ async fn an_emptied_bucket_gets_a_new_backup() {
 }
 
 #[tokio::test]
-async fn naming_the_bucket_does_not_allow_deleting_the_running_generation() {
+async fn no_flag_deletes_the_generation_of_a_running_cluster() {
     let (store, url) = store();
-    let (broker, _) = start(&url, &[]).await;
+    let (broker, cluster) = start(&url, &[FREQUENT_POINTS]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
     run(&broker.address, "backup now");
-    let generations = keys(&store, "generations");
-    let delete =
-        format!("backup delete {} --execute --force --bucket {url}", generations[0].rsplit('/').next().unwrap());
-    test_support::backup::try_run(&broker.address, &delete, "");
-    assert_eq!(keys(&store, "generations"), generations);
-    run("127.0.0.1:1", &delete);
+    let (before, name) = (store.keys(), generations(&url).remove(0));
+    let delete = format!("backup delete {name} --execute --force --bucket {url}");
+    assert_fails(&broker.address, &delete, "belongs to the running cluster");
+    assert_fails(NO_CLUSTER, &delete, "still being written by a running cluster; 10 of its records exist nowhere else");
+    assert!(before.iter().all(|key| store.object(key).is_some()));
+}
+
+#[tokio::test]
+async fn a_start_with_a_mistyped_prefix_does_not_cost_the_backup() {
+    let (store, url) = store();
+    let (mut broker, mut cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    for (first, next_url) in [(0, store.url("typo")), (10, url.clone())] {
+        produce(&cluster, "orders", 0, first..first + 10).await;
+        run(&broker.address, "backup now");
+        (broker, cluster) = connect(broker.restart_with(&[&format!("ottla.bucket={next_url}")])).await;
+    }
+    run(&broker.address, "backup now");
+    let (_restored, cluster) = start(&url, &[RESTORE]).await;
+    assert_records(&cluster, "orders", 0..20).await;
 }

@@ -2,9 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod cost;
+mod drills;
+mod encryption;
 mod faults;
 mod fixture;
 mod generations;
 mod real_store;
+mod repair;
 mod restore;
 mod tiered;

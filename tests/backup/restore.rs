@@ -3,7 +3,7 @@
 use client::{Acks, Isolation, OutgoingRecord, Producer};
 use protocol::ErrorCode;
 use protocol::records::Codec;
-use test_support::backup::{assert_fails, offset_at, run, run_with_input, wait_until};
+use test_support::backup::{assert_fails, offset_at, run, run_with_input, try_run, wait_until};
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::Mode;
 use test_support::http_client::{get, send};
@@ -217,4 +217,80 @@ async fn quiet_partitions_share_objects_and_an_idle_point_is_one_object() {
     assert!(run(&broker.address, "doctor --read-only").contains("the newest restore point in s3://"));
     assert!(send(&broker.http_address(), "GET", "/api/cluster", "").body.contains("the newest restore point in s3://"));
     assert!(metric(&broker, "ottla_backup_restore_point_age_seconds") < 30.0);
+}
+
+#[tokio::test]
+async fn restored_records_do_not_expire_at_once() {
+    let (_store, url) = store();
+    // All records have timestamps of 1970, and so survive only by the fixture's static `log.retention.ms=-1`.
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "kept", 1, &[]).await;
+    create_topic(&cluster, "expired", 1, &[("retention.ms", "1000")]).await;
+    for topic in ["kept", "expired"] {
+        produce(&cluster, topic, 0, 0..10).await;
+    }
+    let time = run(&original.address, "backup now");
+    let await_retention = async |broker: &BrokerProcess, topic: &str| {
+        let cluster = client::Cluster::connect(&broker.address, "test").await.unwrap();
+        create_topic(&cluster, topic, 1, &[("retention.ms", "1000")]).await;
+        produce(&cluster, topic, 0, 0..1).await;
+        run(&broker.address, "backup now");
+        wait_until("retention applies", || offset_at(&broker.address, topic, "earliest") == Some(1));
+    };
+    let restored = try_run(&original.address, &format!("backup restore-topic expired --at {time} --as copy"), "");
+    assert!(String::from_utf8(restored.stderr).unwrap().contains("past their retention"));
+    await_retention(&original, "witness").await;
+    assert_records(&cluster, "copy", 0..10).await;
+    assert!(run(&original.address, "doctor --read-only").contains("will expire when their hold ends"));
+    run(&original.address, "config unset --topic copy ottla.retention.hold.until");
+    wait_until("the hold has ended", || offset_at(&original.address, "copy", "earliest") == Some(10));
+    drop(original);
+
+    let (restored, cluster) = start(&url, &[&format!("ottla.restore={time}"), "log.retention.ms=1000"]).await;
+    await_retention(&restored, "witness").await;
+    assert_records(&cluster, "expired", 0..10).await;
+    assert_records(&cluster, "kept", 0..10).await;
+    let settings = run(&restored.address, "kafka-topics --describe --topic kept");
+    assert!(settings.contains("retention.ms=-1") && !settings.contains("hold"), "{settings}");
+}
+
+#[tokio::test]
+async fn an_excluded_topic_is_restored_empty_until_it_is_included_again() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await;
+    create_topic(&cluster, "cache", 1, &[]).await;
+    produce(&cluster, "cache", 0, 0..150).await;
+    wait_until("the records are in a slice", || !keys(&store, "slices").is_empty());
+    run(&broker.address, "config set --topic cache ottla.backup.exclude=true");
+    assert_fails(&broker.address, "config set --topic cache remote.storage.enable=true", "ottla.backup.exclude");
+    produce(&cluster, "cache", 0, 150..300).await;
+    wait_until("the slices have expired", || keys(&store, "slices").is_empty());
+    run(&broker.address, "backup now");
+    assert_fails(&broker.address, "backup restore-topic cache --as copy", "ottla.backup.exclude");
+    let (drill, _) = start("", &[RESTORE, &format!("ottla.restore.bucket={url}")]).await;
+    drill.await_line(&["WARN", "restored without its records"]);
+    assert_eq!(["earliest", "latest"].map(|time| offset_at(&drill.address, "cache", time)), [Some(300); 2]);
+
+    run(&broker.address, "config unset --topic cache ottla.backup.exclude");
+    run(&broker.address, "backup now");
+    run(&broker.address, "backup restore-topic cache --as copy");
+    assert_records(&cluster, "copy", 0..300).await;
+}
+
+#[tokio::test]
+async fn a_topic_that_existed_for_one_restore_point_is_found_before_its_namesake() {
+    let (_store, url) = store();
+    let (broker, cluster) = start(&url, &[FREQUENT_POINTS]).await;
+    let gets = || metric(&broker, "ottla_bucket_requests_total{operation=\"get\"}");
+    for value in ["older", "newer"] {
+        create_topic(&cluster, "orders", 1, &[]).await;
+        run_with_input(&broker.address, "produce orders", &format!("{value}\n"));
+        run(&broker.address, "backup now");
+        run(&broker.address, "topic delete orders");
+    }
+    // Each point takes one request.
+    let before = gets();
+    wait_until("many points have been taken", || gets() > before + 30.0);
+    run(&broker.address, "backup restore-topic orders");
+    assert_eq!(run(&broker.address, "consume orders --exit-at-end"), "newer");
 }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use client::{Consumer, Isolation, StartOffset, TopicPartition};
+use client::{Acks, Consumer, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition};
 use protocol::ErrorCode;
+use protocol::records::Codec;
 use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::fake_s3::Mode;
 use test_support::http_client::send;
+use test_support::partition_reader::read_partition;
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
 
@@ -201,4 +203,26 @@ async fn settings_follow_kafkas_rules() {
     let (restored, cluster) = start(&url, &[RESTORE]).await;
     assert_eq!(offset_at(&restored.address, "events", "earliest"), Some(100));
     assert_records(&cluster, "events", 100..110).await;
+}
+
+#[tokio::test]
+async fn values_that_compaction_has_erased_stay_erased_when_the_topic_is_tiered() {
+    let (_store, url) = store();
+    let (broker, cluster) = start(&url, &["log.cleaner.backoff.ms=50"]).await;
+    create_topic(&cluster, "table", 1, &[("segment.bytes", "1048576"), ("min.cleanable.dirty.ratio", "0")]).await;
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    for _ in 0..2 {
+        producer.send("table", 0, &vec![OutgoingRecord { key: Some("key".into()), ..numbered(1) }; 80]).await.unwrap();
+    }
+    run(&broker.address, "backup now");
+    run(&broker.address, "config set --topic table cleanup.policy=compact");
+    broker.await_line(&["log compacted"]);
+    let count = async || read_partition(&cluster, "table", 0).await.unwrap().records.len();
+    assert_eq!(count().await, 81);
+    run(
+        &broker.address,
+        "config set --topic table cleanup.policy=delete remote.storage.enable=true local.retention.ms=1",
+    );
+    await_eviction(&broker.address, "table");
+    assert_eq!(count().await, 81);
 }

@@ -12,7 +12,9 @@ use client::{
 use protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::records::{BatchBuilder, Codec};
 use serde_json::Value;
-use test_support::backup::{await_eviction, broker_command, offset_at, run, run_with_input, try_run, wait_until};
+use test_support::backup::{
+    assert_fails, await_eviction, broker_command, offset_at, run, run_with_input, try_run, wait_until,
+};
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::{FakeS3, Mode};
 use test_support::partition_reader::read_partition;
@@ -168,8 +170,9 @@ async fn restore_points_under_faults_hold_whole_transactions() {
         &format!("backup list --points -o json --bucket {}", store.url("backup")),
     ))
     .unwrap();
+    let complete = points.iter().filter(|point| point["partial"] == false);
     let times: Vec<&str> =
-        points.iter().map(|point| point["time"].as_str().unwrap()).skip_while(|time| *time < &*first_time).collect();
+        complete.map(|point| point["time"].as_str().unwrap()).skip_while(|time| *time < &*first_time).collect();
     let ms = |time| archive::parse_time(time).unwrap();
     // Two attempts can overlap after a failover, so only the point before the previous one is certain to be earlier.
     let mut earlier: Vec<&[&str]> = times.windows(3).collect();
@@ -182,8 +185,8 @@ async fn restore_points_under_faults_hold_whole_transactions() {
 
     store.set_mode(Mode::Healthy);
     for times in random.choose_multiple(earlier, 8) {
-        let single =
-            BrokerProcess::start_with_command(broker_command(), &[&bucket, &format!("ottla.restore={}", times[2])]);
+        let settings = [bucket.replace("ottla.", "ottla.restore."), format!("ottla.restore={}", times[2])];
+        let single = BrokerProcess::start_with_command(broker_command(), &settings.each_ref().map(String::as_str));
         history.check(&Cluster::connect(&single.address, "test").await.unwrap(), ms(times[0]), ms(times[2])).await;
     }
     assert_eq!(store.overwritten_keys(), [""; 0]);
@@ -268,4 +271,93 @@ fn nodes_with_different_buckets_are_reported() {
     wait_until("a node reports it", || {
         nodes.up.values().any(|node| node.log().contains("give all nodes the same bucket"))
     });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_offline_partition_gives_points_that_are_restored_only_on_request() {
+    let store = FakeS3::start(1);
+    let source = format!("ottla.restore.bucket={}", store.url("backup"));
+    let mut nodes = start(&[&format!("ottla.bucket={}", store.url("backup")), "ottla.backup.interval.ms=200"]);
+    run(&nodes.bootstrap, "kafka-topics --create --topic online --replica-assignment 1:2");
+    run(&nodes.bootstrap, "kafka-topics --create --topic offline --replica-assignment 3");
+    run_with_input(&nodes.bootstrap, "produce offline", "a\n");
+    run(&nodes.bootstrap, "backup now");
+    nodes.stop(3);
+    run_with_input(&nodes.bootstrap, "produce online", "b\n");
+    assert_fails(&nodes.bootstrap, "backup now", "lacks unavailable partitions");
+    assert_fails(&nodes.bootstrap, "backup verify", "lacks the newest records of offline-0");
+    assert_fails(&nodes.bootstrap, "backup restore-topic offline --as copy", "The last complete one");
+
+    let restore = |settings: &[&str]| {
+        BrokerProcess::start_with_command(broker_command(), &[&[&source, "ottla.restore=latest"], settings].concat())
+    };
+    let refusal = std::panic::catch_unwind(|| drop(restore(&[]))).unwrap_err().downcast::<String>().unwrap();
+    assert!(refusal.contains("lacks the newest records of offline-0"), "{refusal}");
+    let partial = restore(&["ottla.restore.skip.damaged=true"]);
+    assert_eq!(
+        ["offline", "online"].map(|topic| run(&partial.address, &format!("consume {topic} --exit-at-end"))),
+        ["a", "b"]
+    );
+
+    nodes.restart_all();
+    wait_until("points are complete again", || try_run(&nodes.bootstrap, "backup now", "").status.success());
+    run(&nodes.bootstrap, "backup verify");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_with_the_last_copy_uploads_a_lost_object_again() {
+    let (store, nodes) = (FakeS3::start(1), TestCluster::prepared_with(2, |_| broker_command()));
+    let voters = format!("controller.quorum.voters=1@{}:9093,2@{}:9093", nodes.host(1), nodes.host(2));
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let nodes =
+        nodes.add_nodes(vec![(1, vec![&voters, &bucket, "log.local.retention.ms=1"]), (2, vec![&voters, &bucket])]);
+    let address = &nodes.up[&1].address;
+    run(address, "kafka-topics --create --topic events --replica-assignment 1:2 --config remote.storage.enable=true");
+    run_with_input(address, "produce events", "a\nb\n");
+    await_eviction(address, "events");
+    store.keys().iter().filter(|key| key.contains("/slices/")).for_each(|key| store.remove(key));
+    run(address, "backup now --full");
+    nodes.up[&2].await_line(&["uploaded records again", "first=0"]);
+    assert_eq!(run(address, "consume events --exit-at-end"), "a\nb");
+}
+
+#[test]
+fn a_node_that_comes_too_late_for_its_restore_refuses_to_start() {
+    let (store, nodes) = (FakeS3::start(1), TestCluster::prepared_with(2, |_| broker_command()));
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let single = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
+    run(&single.address, "backup now");
+    let id = run(&single.address, "kafka-cluster cluster-id").replace("Cluster ID: ", "ottla.cluster.id=");
+    drop(single);
+    let voters = format!("controller.quorum.voters=1@{}:9093", nodes.host(1));
+    let nodes = nodes.add_nodes(vec![(1, vec![&voters, &bucket, &id])]);
+    run(&nodes.up[&1].address, "topic create early");
+    let listeners = format!("listeners=PLAINTEXT://{}:9092", nodes.host(2));
+    let own = ["node.id=2", "process.roles=broker", "controller.listener.names=CONTROLLER", "ottla.restore=latest"];
+    let settings = [&own[..], &[&listeners, &voters, &bucket]].concat();
+    let refusal = std::panic::catch_unwind(|| drop(BrokerProcess::start_with_command(broker_command(), &settings)));
+    let refusal = refusal.unwrap_err().downcast::<String>().unwrap();
+    assert!(refusal.contains("put to use before the restore could start"), "{refusal}");
+}
+
+#[test]
+fn a_node_with_a_copy_of_the_bucket_stops_all_uploads() {
+    let (store, nodes) = (FakeS3::start(1), TestCluster::prepared_with(2, |_| broker_command()));
+    let voters = format!("controller.quorum.voters=1@{}:9093,2@{}:9093", nodes.host(1), nodes.host(2));
+    let [old, new] = ["old", "new"].map(|prefix| format!("ottla.bucket={}", store.url(prefix)));
+    let mut nodes = nodes.add_nodes(vec![(1, vec![&voters, &old]), (2, vec![&voters, &old])]);
+    let tiered = TIERED.replace("-c ", "--config ");
+    run(&nodes.up[&1].address, &format!("kafka-topics --create --topic events --replica-assignment 1,2 {tiered}"));
+    run(&nodes.up[&1].address, "backup now");
+    for key in store.keys() {
+        store.set_object(&key.replacen("old/", "new/", 1), store.object(&key).unwrap());
+    }
+    let mut moved = nodes.up.remove(&2).unwrap();
+    moved.stop();
+    nodes.up.insert(2, moved.restart_with(&[&new]));
+    for partition in [1, 0] {
+        run_with_input(&nodes.up[&1].address, &format!("produce events --partition {partition}"), "a\n");
+        nodes.up[&(partition + 1)].await_line(&["ERROR", "one of them uses a copy of the backup"]);
+    }
+    assert!(store.keys().iter().all(|key| !key.contains("/slices/")));
 }

@@ -17,6 +17,9 @@ pub(crate) enum BackupError {
     /// The bucket lacks what is needed, so a retry fails too.
     #[error("{0}")]
     Permanent(String),
+    /// One local log cannot be read.
+    #[error("{0}")]
+    Unreadable(String),
 }
 
 impl From<ArchiveError> for BackupError {

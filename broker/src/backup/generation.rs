@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use archive::{Catalog, Generation, format_time, generation_name};
+use archive::{Catalog, Generation, Origin, continued_generation_name, format_time, generation_name, is_continuation};
 use protocol::Uuid;
-use state::cluster::{ApiError, BackupChange, ClusterBackup, MetadataVersion};
+use state::cluster::{ApiError, BackupChange, ClusterBackup, ClusterRestore, MetadataVersion};
 use tracing::{error, info, warn};
 
 use super::error::BackupError;
@@ -13,9 +13,9 @@ use crate::clock::wall_ms;
 use crate::cluster::{Cluster, new_id};
 
 impl Backup {
-    /// Makes sure that the cluster has a generation in this bucket, and returns its name. Unless `is_confirmed`, also
-    /// lists the bucket to look for another writer.
-    pub(super) async fn ensure_generation(&self, is_confirmed: bool) -> Result<String, BackupError> {
+    /// Makes sure that the cluster has a generation in this bucket. Unless `is_confirmed`, also lists the bucket to look
+    /// for another writer.
+    pub(super) async fn ensure_generation(&self, is_confirmed: bool) -> Result<(), BackupError> {
         let (archive, image) = (&self.remote.archive, self.cluster.image());
         if image.metadata_version() < MetadataVersion::V3 {
             let remedy = "run `kafka-features upgrade --feature ottla.metadata.version=3`";
@@ -30,16 +30,16 @@ impl Backup {
             description => description.is_ok(),
         };
         if is_described && is_confirmed {
-            return Ok(name.clone());
+            return Ok(());
         }
         let catalog = archive.catalog().await?;
         if !is_described {
             if catalog.points(name).is_empty() {
-                return self.start_in_new_bucket(&catalog, Some(name.clone())).await;
+                return self.start_in_new_bucket(&catalog, Some(current)).await;
             }
-            archive.put_generation(name, &self.description(current)).await?;
+            archive.put_generation(name, &self.description(&catalog, current)).await?;
         }
-        Ok(self.fork_if_shared(&catalog).await?.unwrap_or_else(|| name.clone()))
+        self.fork_if_shared(&catalog).await.map(drop)
     }
 
     /// Leaves the current generation if it has restore points that this cluster did not write. Returns the new one.
@@ -53,24 +53,38 @@ impl Backup {
         self.cluster.refresh_metadata().await?;
         let image = self.cluster.image();
         let Some(current) = image.backup().filter(is_shared) else { return Ok(None) };
+        self.uploader.generation().await?;
         warn!(
             generation = current.generation,
             "the backup has restore points that this cluster did not write: its data directories were rolled back or \
              copied; continuing in a new generation; delete the old one with `ottla backup delete` when it is not needed"
         );
-        let ancestors = current.ancestors.iter().chain([&current.generation]).cloned().collect();
-        let backup = ClusterBackup { ancestors, ..Default::default() };
-        self.start_generation(Some(current.generation.clone()), backup).await.map(Some)
+        let successor =
+            self.description(catalog, current).successor(&current.generation, current.last_point_number, None);
+        self.start_generation(generation_name(wall_ms(), new_id()?), Some(current.generation.clone()), successor, None)
+            .await
+            .map(Some)
     }
 
-    async fn start_in_new_bucket(&self, catalog: &Catalog, previous: Option<String>) -> Result<String, BackupError> {
-        let bucket = self.remote.archive.bucket();
-        if let Some(topic) = topic_in_tiered_storage(&self.cluster) {
+    /// Starts a generation in a bucket that lacks `previous`. It keeps the ancestors, so that a cluster that was started
+    /// with a wrong prefix recognizes its backup afterwards.
+    async fn start_in_new_bucket(
+        &self,
+        catalog: &Catalog,
+        previous: Option<&ClusterBackup>,
+    ) -> Result<(), BackupError> {
+        let (archive, bucket) = (&self.remote.archive, self.remote.archive.bucket());
+        let lineage = previous.into_iter().flat_map(|previous| previous.ancestors.iter().chain([&previous.generation]));
+        let ancestors: Vec<String> = lineage.cloned().collect();
+        let is_own = catalog.generations.iter().any(|(name, points)| !points.is_empty() && ancestors.contains(name));
+        if let Some(topic) = topic_in_tiered_storage(&self.cluster)
+            && !self.can_read_tiered_storage().await?
+        {
             return Err(BackupError::Failed(format!(
                 "{bucket} lacks this cluster's objects, which the tiered topic {topic} needs; correct ottla.bucket or copy \
                  the objects there; if they are lost, disable remote.storage.enable on the topic"
             )));
-        } else if let Some(newest) = catalog.newest() {
+        } else if let Some(newest) = catalog.newest().filter(|_| !is_own) {
             return Err(BackupError::Failed(format!(
                 "{bucket} holds the backup of another cluster (generation {}, last written at {}), so this cluster is not \
                  backed up; set ottla.bucket to an unused prefix, or restore that backup with ottla.restore=latest on \
@@ -79,7 +93,22 @@ impl Backup {
                 format_time(newest.time_ms)
             )));
         }
-        let generation = self.start_generation(previous.clone(), ClusterBackup::default()).await?;
+        let name = match previous {
+            Some(previous) => continued_generation_name(wall_ms(), &previous.generation, previous.last_point_number),
+            None => generation_name(wall_ms(), new_id()?),
+        };
+        let mut origin = Origin::default();
+        let newest = |pair: &'_ [String]| Some((catalog.points(&pair[0]).last()?.clone(), pair[1].clone()));
+        if let Some((newest, successor)) = ancestors.windows(2).rev().find_map(newest) {
+            // This also checks the encryption key.
+            let earlier = archive.point(&newest.to_string()).await?.generation();
+            if is_continuation(&successor, &newest) {
+                origin = earlier.successor(&newest.generation, newest.number, None).origin.unwrap_or_default();
+            }
+        }
+        let previous = previous.map(|previous| previous.generation.clone());
+        let description = Generation { ancestors, origin: Some(origin), ..Default::default() };
+        self.start_generation(name, previous.clone(), description, None).await?;
         if let Some(previous) = previous {
             warn!(
                 %bucket, previous,
@@ -87,43 +116,61 @@ impl Backup {
                  find out what deleted the objects"
             );
         }
-        Ok(generation)
+        Ok(())
     }
 
-    /// Names `backup`, describes it in the bucket, and makes it the successor of `previous`.
+    /// Whether the manifests of all tiered partitions exist, as they do for a restored cluster that has written nothing.
+    async fn can_read_tiered_storage(&self) -> Result<bool, BackupError> {
+        let image = self.cluster.image();
+        let tiered = image.partition_backups().filter(|(_, backup)| backup.is_tiered);
+        for block in tiered.filter_map(|(_, backup)| backup.manifest.clone()).collect::<Vec<_>>() {
+            match self.remote.archive.download_manifest(&block).await {
+                Err(error) if error.is_damage() => return Ok(false),
+                manifest => drop(manifest?),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Describes a generation in the bucket, and makes it the successor of `previous`.
     pub(super) async fn start_generation(
         &self,
+        generation: String,
         previous: Option<String>,
-        backup: ClusterBackup,
+        description: Generation,
+        restore: Option<ClusterRestore>,
     ) -> Result<String, BackupError> {
-        let (archive, generation) = (&self.remote.archive, generation_name(wall_ms(), new_id()?));
-        archive.put_generation(&generation, &self.description(&backup)).await?;
-        let backup = ClusterBackup { generation: generation.clone(), ..backup };
+        let archive = &self.remote.archive;
+        let description = Generation { cluster_id: self.cluster.quorum().cluster_id().to_owned(), ..description };
+        if self.is_writable() {
+            archive.put_generation(&generation, &description).await?;
+        }
+        let backup = ClusterBackup {
+            generation: generation.clone(),
+            ancestors: description.ancestors,
+            restore,
+            ..Default::default()
+        };
         if let Err(error) = self.cluster.change_backup(BackupChange::StartGeneration { previous, backup }).await {
             // After any other error, the command may still take effect.
-            if error.error == protocol::ErrorCode::INVALID_UPDATE_VERSION {
+            if error.error == protocol::ErrorCode::INVALID_UPDATE_VERSION && self.is_writable() {
                 archive.remove_unused_generation(&generation).await?;
             }
             return Err(error.into());
         }
-        info!(bucket = %archive.bucket(), generation, "backup generation started");
+        if self.is_writable() {
+            info!(bucket = %archive.bucket(), generation, "backup generation started");
+        }
         Ok(generation)
     }
 
-    fn description(&self, backup: &ClusterBackup) -> Generation {
-        Generation { cluster_id: self.cluster.quorum().cluster_id().to_owned(), ancestors: backup.ancestors.clone() }
-    }
-
-    /// Has the logs of all topics that are not tiered uploaded again.
-    ///
-    /// # Errors
-    /// If the metadata quorum is unavailable.
-    pub(crate) async fn upload_again(&self) -> Result<(), ApiError> {
-        let image = self.cluster.image();
-        if image.backup().is_none() {
-            return Ok(());
+    fn description(&self, catalog: &Catalog, backup: &ClusterBackup) -> Generation {
+        let origin = catalog.descriptions.get(&backup.generation).and_then(|description| description.origin.clone());
+        Generation {
+            cluster_id: self.cluster.quorum().cluster_id().to_owned(),
+            ancestors: backup.ancestors.clone(),
+            origin,
         }
-        self.cluster.change_backup(BackupChange::Invalidate(image.topics().map(|topic| topic.id).collect())).await
     }
 }
 
@@ -138,7 +185,7 @@ pub(super) fn topic_in_tiered_storage(cluster: &Cluster) -> Option<Arc<str>> {
 /// Handles the removal of `ottla.bucket`. Compaction then no longer waits for tombstones to be uploaded, so the backup
 /// of compacted topics could not be continued later.
 pub(crate) async fn prepare_to_run_without_bucket(cluster: &Arc<Cluster>) -> Result<(), ApiError> {
-    if let Some(topic) = topic_in_tiered_storage(cluster) {
+    if let Some(topic) = topic_in_tiered_storage(cluster).filter(|_| cluster.partitions().remote().is_none()) {
         error!(%topic, "a topic has records in tiered storage, but ottla.bucket is not set; set it and restart the broker");
     }
     let image = cluster.image();

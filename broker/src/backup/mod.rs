@@ -2,12 +2,17 @@
 //!
 //! Each leader uploads its partitions' stable records as slices (`slices.rs`, driven by `upload_loop.rs`). One broker
 //! takes the restore points (`points.rs`), for which every broker notes its partitions' ends (`participant.rs`) and
-//! uploads what no slice has yet (`tails.rs`). No request of a producer waits for any of this.
+//! uploads what no slice has yet (`tails.rs`). No request of a producer waits for any of this. An audit finds lost
+//! objects (`audit.rs`), whose records the replicas upload again (`tier_repair.rs`).
 
+mod attempt;
+mod audit;
+mod bucket_check;
 mod error;
 mod generation;
 mod log_reader;
 mod participant;
+mod point_writer;
 mod points;
 mod restore;
 mod service;
@@ -16,6 +21,7 @@ mod status;
 mod step;
 mod sweeper;
 mod tails;
+mod tier_repair;
 mod tiered_retention;
 mod upload_loop;
 
@@ -32,12 +38,15 @@ pub(crate) use tiered_retention::delete_tiered_records;
 impl Backup {
     /// Starts the background tasks, which run until `stop` changes.
     pub(crate) fn start(self: &Arc<Self>, stop: &watch::Receiver<bool>) {
-        spawn_until(stop, upload_loop::run(Arc::clone(&self.uploader)));
-        spawn_until(stop, upload_loop::run_rewrites(Arc::clone(&self.uploader)));
         spawn_until(stop, tiered_retention::run(Arc::clone(&self.uploader)));
-        spawn_until(stop, points::run(Arc::clone(self)));
-        spawn_until(stop, sweeper::run(Arc::clone(self)));
         spawn_until(stop, restore::run_downloads(Arc::clone(self)));
+        if self.is_writable() {
+            spawn_until(stop, upload_loop::run(Arc::clone(&self.uploader)));
+            spawn_until(stop, upload_loop::run_rewrites(Arc::clone(&self.uploader)));
+            spawn_until(stop, points::run(Arc::clone(self)));
+            spawn_until(stop, sweeper::run(Arc::clone(self)));
+            spawn_until(stop, tier_repair::run(Arc::clone(self)));
+        }
     }
 }
 

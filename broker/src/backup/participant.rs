@@ -1,5 +1,6 @@
 //! One broker's part in taking a restore point.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,9 @@ pub(super) struct Participant {
 struct Attempt {
     id: String,
     last_step_at: Instant,
+    may_be_partial: bool,
+    /// Set in a partial point if commits cannot be paused, typically because one waits for an offline partition.
+    has_stuck_commit: bool,
     pause: Option<CommitPause>,
     ends: Vec<PartitionEnd>,
     upload: JoinSet<Result<Vec<PartitionPoint>, BackupError>>,
@@ -56,11 +60,18 @@ impl Participant {
         }
     }
 
-    pub(super) async fn execute(&self, id: &str, metadata_index: u64, step: Step) -> Result<Response, BackupError> {
+    pub(super) async fn execute(
+        &self,
+        id: &str,
+        metadata_index: u64,
+        step: Step,
+        may_be_partial: bool,
+    ) -> Result<Response, BackupError> {
         let mut current = self.attempt.lock().await;
         if matches!(step, Step::Prepare) {
-            let (id, last_step_at) = (id.to_owned(), Instant::now());
-            *current = Some(Attempt { id, last_step_at, pause: None, ends: Vec::new(), upload: JoinSet::new() });
+            let (id, last_step_at, ends, upload) = (id.to_owned(), Instant::now(), Vec::new(), JoinSet::new());
+            *current =
+                Some(Attempt { id, last_step_at, may_be_partial, has_stuck_commit: false, pause: None, ends, upload });
         }
         let mut attempt =
             current.take_if(|attempt| attempt.id == id).ok_or_else(|| self.interrupted("restarted the attempt"))?;
@@ -79,22 +90,35 @@ impl Participant {
     }
 
     async fn run_step(&self, attempt: &mut Attempt, step: Step) -> Result<Response, BackupError> {
-        let stuck_commit =
-            |code| self.interrupted(&format!("cannot complete a transaction ({code}); run `ottla doctor`"));
+        let may_be_partial = attempt.may_be_partial;
+        let stuck_commit = |code| match may_be_partial {
+            true => Ok(true),
+            false => Err(self.interrupted(&format!("cannot complete a transaction ({code}); run `ottla doctor`"))),
+        };
         match step {
+            Step::Prepare if self.uploader.has_pending_full_check() => return Ok(Response::Pending),
             Step::Prepare => {
-                self.led_partitions(None)?;
-                self.uploader.cluster.partitions().all().iter().for_each(|replica| replica.on_restore_point_started());
-                self.transactions.await_commits().await.map_err(stuck_commit)?;
+                self.prepare_replicas(may_be_partial)?;
+                attempt.has_stuck_commit =
+                    self.transactions.await_commits().await.map_or_else(stuck_commit, |()| Ok(false))?;
             }
+            // Without these ends, the point names the transaction coordinators among what it lacks.
+            Step::PauseCommits if attempt.has_stuck_commit => {}
             Step::PauseCommits => {
-                attempt.ends = self.note_ends(Stage::Transactions)?;
-                attempt.pause = Some(self.transactions.pause_commits().await.map_err(stuck_commit)?);
+                let ends = self.note_ends(Stage::Transactions, may_be_partial)?;
+                match self.transactions.pause_commits().await {
+                    Ok(pause) => (attempt.ends, attempt.pause) = (ends, Some(pause)),
+                    Err(code) => attempt.has_stuck_commit = stuck_commit(code)?,
+                }
             }
-            Step::NoteEnds(stage) => attempt.ends.extend(self.note_ends(stage)?),
+            Step::NoteEnds(stage) => attempt.ends.extend(self.note_ends(stage, may_be_partial)?),
             Step::ResumeCommits => {
                 let is_leader = |end: &PartitionEnd| end.partition.leader_epoch() == end.leader_epoch;
-                if !attempt.pause.take().is_some_and(|pause| pause.is_valid()) {
+                let is_paused = attempt.pause.take().is_some_and(|pause| pause.is_valid());
+                if !is_paused && may_be_partial {
+                    attempt.ends.retain(|end| end.partition.is_backed_up());
+                }
+                if !is_paused && !may_be_partial {
                     return Err(
                         self.interrupted("timed out while commits were paused; check the disks and the network")
                     );
@@ -109,7 +133,9 @@ impl Participant {
                 if attempt.upload.is_empty() {
                     let (uploader, tails, ends) =
                         (Arc::clone(&self.uploader), Arc::clone(&self.tails), std::mem::take(&mut attempt.ends));
-                    attempt.upload.spawn(async move { tails.lock().await.upload(&uploader, ends, point_number).await });
+                    attempt.upload.spawn(async move {
+                        tails.lock().await.upload(&uploader, ends, point_number, may_be_partial).await
+                    });
                 }
                 return match timeout(WAIT_MAX, attempt.upload.join_next()).await {
                     Ok(Some(uploaded)) => Ok(Response::Uploaded(uploaded??)),
@@ -121,16 +147,31 @@ impl Participant {
         Ok(Response::Done)
     }
 
-    fn note_ends(&self, stage: Stage) -> Result<Vec<PartitionEnd>, BackupError> {
-        Ok(self
-            .led_partitions(Some(stage))?
-            .into_iter()
-            .map(|(partition, epoch)| PartitionEnd::note(partition, epoch))
-            .collect())
+    /// Opens the partitions that this broker leads, and tells all its replicas whether the point will include them.
+    fn prepare_replicas(&self, may_be_partial: bool) -> Result<(), BackupError> {
+        let (cluster, led) = (&self.uploader.cluster, self.led_partitions(None, may_be_partial)?);
+        let (image, led): (_, HashSet<_>) =
+            (cluster.image(), led.iter().map(|(partition, _)| partition.key()).collect());
+        for replica in cluster.partitions().all() {
+            let (topic_id, index) = replica.key();
+            let leader = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)).map(|state| state.leader);
+            let has_other_leader = leader.is_some_and(|leader| leader != cluster.node_id() && image.is_active(leader));
+            replica.on_restore_point_started(has_other_leader || led.contains(&replica.key()));
+        }
+        Ok(())
+    }
+
+    fn note_ends(&self, stage: Stage, may_be_partial: bool) -> Result<Vec<PartitionEnd>, BackupError> {
+        let led = self.led_partitions(Some(stage), may_be_partial)?;
+        Ok(led.into_iter().map(|(partition, epoch)| PartitionEnd::note(partition, epoch)).collect())
     }
 
     /// Opens the partitions that this broker leads, and returns them with their leader epochs.
-    fn led_partitions(&self, stage: Option<Stage>) -> Result<Vec<(Arc<Partition>, i32)>, BackupError> {
+    fn led_partitions(
+        &self,
+        stage: Option<Stage>,
+        may_be_partial: bool,
+    ) -> Result<Vec<(Arc<Partition>, i32)>, BackupError> {
         let (cluster, mut led) = (&self.uploader.cluster, Vec::new());
         let image = cluster.image();
         let topics = image.topics().filter(|topic| stage.is_none_or(|stage| stage == Stage::of(&topic.name)));
@@ -144,6 +185,7 @@ impl Participant {
                         led.push((partition, state.leader_epoch));
                         continue;
                     }
+                    _ if may_be_partial => continue,
                     Ok(_) => ErrorCode::OFFSET_NOT_AVAILABLE,
                     Err(ErrorCode::UNKNOWN_TOPIC_ID) => continue,
                     Err(code) => code,

@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
+use archive::PointKey;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::messages::backup_step::BackupStepRequest;
 use state::cluster::Image;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 use super::error::BackupError;
 use super::participant::Participant;
 use super::slices::Uploader;
-use super::step::{BrokerStatus, Request, Response};
+use super::step::{Request, Response};
 use crate::clock::wall_ms;
 use crate::cluster::{Cluster, LatencyClass};
 use crate::coordinator::TransactionCoordinators;
 use crate::remote::RemoteStorage;
 
-/// Exists only if `ottla.bucket` is set.
+/// Exists only if `ottla.bucket` or `ottla.restore.bucket` is set.
 pub(crate) struct Backup {
     pub(super) cluster: Arc<Cluster>,
     pub(super) remote: Arc<RemoteStorage>,
@@ -25,6 +26,8 @@ pub(crate) struct Backup {
     pub(super) participant: Participant,
     /// A client is waiting for a restore point that starts after this time.
     pub(super) requested_after_ms: watch::Sender<i64>,
+    /// The newest restore point that this broker has audited. The lock serializes the audits.
+    pub(super) audited: Mutex<Option<PointKey>>,
 }
 
 /// The brokers that may lead partitions, by ascending ID. The first takes the restore points.
@@ -32,12 +35,37 @@ pub(super) fn active_brokers(image: &Image) -> Vec<i32> {
     image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).collect()
 }
 
+pub(super) async fn send_to_peer(
+    cluster: &Cluster,
+    broker_id: i32,
+    request: &Request,
+) -> Result<Response, BackupError> {
+    let class = if matches!(request, Request::Status { .. }) { LatencyClass::Immediate } else { LatencyClass::Backup };
+    let request = BackupStepRequest { step: serde_json::to_vec(request).unwrap_or_default().into() };
+    let response = cluster.send_to_peer(broker_id, class, &request, |image| image.is_alive(broker_id)).await;
+    let response =
+        response.map_err(|error| BackupError::Interrupted(format!("broker {broker_id} did not respond: {error}")))?;
+    let failed = |reason| Err(BackupError::Failed(format!("broker {broker_id} {reason}")));
+    match response.error_code {
+        ErrorCode::NONE => serde_json::from_slice(&response.result)
+            .unwrap_or_else(|error| failed(format!("sent an invalid response: {error}"))),
+        ErrorCode::INVALID_CONFIG => failed("has no ottla.bucket; set it on all nodes".to_owned()),
+        code => failed(format!("rejected the request: {code}")),
+    }
+}
+
 impl Backup {
     pub(crate) fn new(cluster: &Arc<Cluster>, transactions: &Arc<TransactionCoordinators>) -> Option<Arc<Backup>> {
         let (cluster, remote) = (Arc::clone(cluster), Arc::clone(cluster.partitions().remote()?));
         let uploader = Arc::new(Uploader::new(&cluster, &remote));
         let participant = Participant::new(&uploader, transactions);
-        Some(Arc::new(Backup { cluster, remote, uploader, participant, requested_after_ms: watch::Sender::new(0) }))
+        let (requested_after_ms, audited) = (watch::Sender::new(0), Mutex::default());
+        Some(Arc::new(Backup { cluster, remote, uploader, participant, requested_after_ms, audited }))
+    }
+
+    /// See [`RemoteStorage::is_writable`].
+    pub(crate) fn is_writable(&self) -> bool {
+        self.remote.is_writable()
     }
 
     pub(super) fn is_coordinator(&self) -> bool {
@@ -50,19 +78,7 @@ impl Backup {
         if broker_id == self.cluster.node_id() {
             return self.execute(request).await;
         }
-        let class =
-            if matches!(request, Request::Status { .. }) { LatencyClass::Immediate } else { LatencyClass::Backup };
-        let request = BackupStepRequest { step: serde_json::to_vec(request).unwrap_or_default().into() };
-        let response = self.cluster.send_to_peer(broker_id, class, &request, |image| image.is_alive(broker_id)).await;
-        let response = response
-            .map_err(|error| BackupError::Interrupted(format!("broker {broker_id} did not respond: {error}")))?;
-        let failed = |reason| Err(BackupError::Failed(format!("broker {broker_id} {reason}")));
-        match response.error_code {
-            ErrorCode::NONE => serde_json::from_slice(&response.result)
-                .unwrap_or_else(|error| failed(format!("sent an invalid response: {error}"))),
-            ErrorCode::INVALID_CONFIG => failed("has no ottla.bucket; set it on all nodes".to_owned()),
-            code => failed(format!("rejected the request: {code}")),
-        }
+        send_to_peer(&self.cluster, broker_id, request).await
     }
 
     /// Handles another broker's request.
@@ -71,26 +87,34 @@ impl Backup {
     /// `INVALID_REQUEST` if it cannot be decoded.
     pub(crate) async fn run_encoded_step(&self, request: &[u8]) -> Result<Bytes, ErrorCode> {
         let request = serde_json::from_slice(request).map_err(|_| ErrorCode::INVALID_REQUEST)?;
-        serde_json::to_vec(&self.execute(&request).await).map(Bytes::from).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)
+        if !self.is_writable() && !matches!(request, Request::Status { .. }) {
+            return Err(ErrorCode::INVALID_CONFIG);
+        }
+        let result = self.execute(&request).await.map_err(|error| match error {
+            // Not every release knows this variant.
+            BackupError::Unreadable(reason) => BackupError::Interrupted(reason),
+            error => error,
+        });
+        serde_json::to_vec(&result).map(Bytes::from).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 
     async fn execute(&self, request: &Request) -> Result<Response, BackupError> {
         match request {
-            Request::Point { attempt, metadata_index, step } => {
-                self.participant.execute(attempt, *metadata_index, *step).await
+            Request::Point { attempt, metadata_index, step, may_be_partial } => {
+                self.participant.execute(attempt, *metadata_index, *step, *may_be_partial).await
             }
             Request::Status { point_after_ms } => {
-                let (now_ms, counts) = (wall_ms(), self.remote.archive.bucket().request_counts());
-                let after_ms = now_ms.min(*point_after_ms);
+                let after_ms = wall_ms().min(*point_after_ms);
                 self.requested_after_ms
                     .send_if_modified(|time_ms| std::mem::replace(time_ms, after_ms.max(*time_ms)) < after_ms);
-                let (uploaded_bytes, downloaded_bytes) = (counts.uploaded_bytes, counts.downloaded_bytes);
-                Ok(Response::Status(BrokerStatus {
-                    now_ms,
-                    uploaded_bytes,
-                    downloaded_bytes,
-                    problems: self.remote.problems.current(),
-                }))
+                Ok(Response::Status(self.own_status()))
+            }
+            Request::FindObject { generation, key } => {
+                self.uploader.find_object(generation, key).await.map(Response::Found)
+            }
+            Request::CheckTiers { partitions, reads_records } => {
+                self.request_tier_checks(partitions.as_deref(), *reads_records);
+                Ok(Response::Done)
             }
         }
     }

@@ -7,23 +7,24 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
 
-use archive::{ArchiveError, Manifest, NewBlock, ObjectWriter, SliceKey};
-use protocol::ErrorCode;
-use state::cluster::{BackupChange, BackupCommit, Image, PartitionBackup};
+use archive::{ArchiveError, Document, Manifest, NewBlock, ObjectWriter, SliceKey};
+use state::cluster::{BackupChange, BackupCommit, BlockRef, Image, PartitionBackup};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{error, info, warn};
 
+use super::bucket_check::BucketCheck;
 use super::error::BackupError;
 use super::log_reader::{read_block, read_failure, size_bytes};
 use crate::clock::wall_ms;
 use crate::cluster::{Cluster, new_id};
+use crate::memory::blocking;
 use crate::mutex::lock;
 use crate::partition::{Partition, PartitionKey, flush_all};
 use crate::remote::{BLOCK_BYTES, RemoteCounter, RemoteStorage};
 
 const SLICE_MAX_BYTES: usize = 8 << 20;
-const SLICES_PER_COMMIT: usize = 8;
+pub(super) const SLICES_PER_COMMIT: usize = 8;
 
 /// How much of a log to upload.
 #[derive(Clone, Copy)]
@@ -42,8 +43,9 @@ pub(super) struct Uploader {
     slots: Arc<Semaphore>,
     /// Serializes the uploads of each partition.
     locks: Mutex<HashMap<PartitionKey, Weak<tokio::sync::Mutex<()>>>>,
-    /// The generation that this broker has found in its bucket.
-    found_generation: Mutex<String>,
+    pub(super) bucket_check: BucketCheck,
+    /// How many checks of all tiered partitions have been requested, and how many of them have ended.
+    pub(super) full_checks: Mutex<(u64, u64)>,
 }
 
 /// The metadata on which an upload is based.
@@ -76,11 +78,20 @@ pub(super) fn reconcile(partition: &Partition, committed: &PartitionBackup) -> P
             committed.next_revision(local_start.max(committed.start_offset))
         };
     }
+    if partition.is_excluded_from_backup() {
+        return if committed.manifest.is_some() { committed.next_revision(0) } else { committed.clone() };
+    }
     // After an unclean election, the log may lack uploaded records or have others at their offsets.
     let epochs = committed.last_epoch.zip(log.epoch_for_offset(committed.end_offset - 1));
     let has_diverged =
         log.log_end_offset() < committed.end_offset || epochs.is_some_and(|(uploaded, local)| uploaded != local);
-    let mut backup = if has_diverged { committed.next_revision(local_start) } else { committed.clone() };
+    // Consumers are about to read the slices, which may have values that compaction has since erased. A replica that
+    // copied a compacted log has no cleaned offset, but is smaller.
+    let has_erased_values = is_tiered
+        && (log.cleaned_offset() > committed.start_offset
+            || committed.start_offset == 0 && committed.size_bytes() > log.size_bytes());
+    let starts_again = has_diverged || has_erased_values;
+    let mut backup = if starts_again { committed.next_revision(local_start) } else { committed.clone() };
     backup.advance_start(local_start, 0);
     PartitionBackup { is_tiered, ..backup }
 }
@@ -95,7 +106,8 @@ impl Uploader {
             slice_bytes,
             slots: Arc::new(Semaphore::new(budget_bytes / slice_bytes)),
             locks: Mutex::default(),
-            found_generation: Mutex::default(),
+            bucket_check: BucketCheck::default(),
+            full_checks: Mutex::default(),
         }
     }
 
@@ -108,35 +120,16 @@ impl Uploader {
         led
     }
 
-    /// Returns the cluster's generation, after checking once that it exists in this broker's bucket. Otherwise a broker
-    /// with another bucket could commit slices that no other can read.
-    pub(super) async fn generation(&self) -> Result<String, BackupError> {
-        let generation = self.cluster.image().backup().ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?.generation.clone();
-        if *lock(&self.found_generation) != generation {
-            self.remote.archive.generation(&generation).await.map_err(|error| match error {
-                ArchiveError::Missing { .. } => BackupError::Failed(format!(
-                    "broker {} cannot find generation {generation} in {}; give all nodes the same bucket, and with file:// \
-                     a directory that they share",
-                    self.cluster.node_id(),
-                    self.remote.archive.bucket()
-                )),
-                error => error.into(),
-            })?;
-            lock(&self.found_generation).clone_from(&generation);
-        }
-        Ok(generation)
-    }
-
     /// Uploads a few slices towards `goal` and commits them. Returns whether anything changed.
     pub(super) async fn advance(&self, partition: &Arc<Partition>, goal: UploadGoal) -> Result<bool, BackupError> {
         let _lock = self.lock(partition).await;
         let basis = self.basis(partition).await?;
         let mut backup = reconcile(partition, &basis.committed);
-        if backup.revision != basis.committed.revision && !basis.committed.is_tiered {
-            warn!(%partition, "the log has diverged from its backup; uploading it again; earlier restore points keep the old records");
-        }
-        // A change of tiering takes effect by itself, even if the bucket is failing.
-        if backup.is_tiered == basis.committed.is_tiered {
+        // A change of the topic's settings takes effect by itself, even if the bucket is failing.
+        if backup.is_tiered == basis.committed.is_tiered && !partition.is_excluded_from_backup() {
+            if backup.revision != basis.committed.revision {
+                warn!(%partition, "the log has diverged from its backup; uploading it again; earlier restore points keep the old records");
+            }
             self.upload(&basis, &mut backup, goal).await?;
         }
         let is_changed = backup != basis.committed;
@@ -170,7 +163,7 @@ impl Uploader {
         Ok(())
     }
 
-    async fn lock(&self, partition: &Partition) -> OwnedMutexGuard<()> {
+    pub(super) async fn lock(&self, partition: &Partition) -> OwnedMutexGuard<()> {
         let mutex = {
             let mut locks = lock(&self.locks);
             locks.retain(|_, mutex| mutex.strong_count() > 0);
@@ -202,8 +195,7 @@ impl Uploader {
         // The goal may stem from an earlier leadership, since which the log may have been truncated.
         let end_offset = goal.end_offset.min(partition.last_stable_offset().max(basis.committed.end_offset));
         while uploads.len() < SLICES_PER_COMMIT && backup.end_offset < end_offset {
-            let slot = Arc::clone(&self.slots).acquire_owned().await.expect("the semaphore is never closed");
-            self.cluster.memory().will_allocate(self.slice_bytes);
+            let slot = self.acquire_slot().await;
             let (reader, offsets) = (Arc::clone(partition), backup.end_offset..end_offset);
             let (sizes, is_tiered) = (goal.min_bytes..self.slice_bytes, backup.is_tiered);
             let blocks = spawn_blocking(move || read_slice(&reader, offsets, sizes, is_tiered)).await??;
@@ -231,7 +223,15 @@ impl Uploader {
                     loaded => manifest.insert(loaded?),
                 },
             };
-            let object = manifest.append_slice(backup, key.to_string(), blocks, wall_ms());
+            let newest = backup.manifest.as_ref().and_then(|block| Some((block, SliceKey::parse(&block.key)?)));
+            if let Some((block, _)) = newest.filter(|(_, newest)| newest.generation != basis.generation) {
+                // If the generation's first slice were lost, no other there would lead to the inherited ones.
+                let mut spare = manifest.clone();
+                spare.note_stored(block);
+                self.put_manifest(&SliceKey { offsets: backup.end_offset..backup.end_offset, ..key }, &spare).await?;
+            }
+            let object = self.remote.archive.writer(key.to_string());
+            let object = self.encode(|| manifest.append_slice(backup, object, blocks, wall_ms()));
             backup.last_epoch = partition.log().epoch_for_offset(backup.end_offset - 1);
             uploads.spawn(put_slice(Arc::clone(&self.remote), partition.key(), object, slot));
         }
@@ -239,11 +239,35 @@ impl Uploader {
             uploaded??;
         }
         let (Some(manifest), Some(block)) = (manifest, &backup.manifest) else { return Ok(false) };
+        self.confirm_directory(&basis.generation).await?;
         self.remote.archive.cache_manifest(block, Arc::new(manifest));
         Ok(true)
     }
 
-    async fn load_manifest(&self, backup: &PartitionBackup) -> Result<Manifest, ArchiveError> {
+    /// Waits until another object of `slice_bytes` may be held in memory.
+    pub(super) async fn acquire_slot(&self) -> OwnedSemaphorePermit {
+        let slot = Arc::clone(&self.slots).acquire_owned().await.expect("the semaphore is never closed");
+        self.cluster.memory().will_allocate(self.slice_bytes);
+        slot
+    }
+
+    /// Runs `work`, which adds a slice's blocks to an object. That takes milliseconds if they are encrypted.
+    pub(super) fn encode<T>(&self, work: impl FnOnce() -> T) -> T {
+        if self.remote.archive.keys().writing_key().is_some() { blocking(work) } else { work() }
+    }
+
+    /// Stores a manifest in an object of its own, under `key` with another random part.
+    pub(super) async fn put_manifest(&self, key: &SliceKey<'_>, manifest: &Manifest) -> Result<BlockRef, BackupError> {
+        // Of several at the same offset, a reader that lacks a manifest takes the newest.
+        let mut random = new_id()?;
+        random.0[..size_of::<i64>()].copy_from_slice(&wall_ms().to_be_bytes());
+        let mut object = self.remote.archive.writer(SliceKey { random, ..key.clone() }.to_string());
+        let block = object.push_document(&Document::new(manifest));
+        self.remote.archive.put(object).await?;
+        Ok(block)
+    }
+
+    pub(super) async fn load_manifest(&self, backup: &PartitionBackup) -> Result<Manifest, ArchiveError> {
         let Some(block) = &backup.manifest else { return Ok(Manifest::default()) };
         self.remote.archive.manifest(block).await.map(Arc::unwrap_or_clone)
     }
@@ -268,7 +292,7 @@ impl Uploader {
 }
 
 /// Reads the blocks of one slice, whose size is roughly within `sizes`. Blocks on the disk.
-fn read_slice(
+pub(super) fn read_slice(
     partition: &Partition,
     mut offsets: Range<i64>,
     sizes: Range<usize>,
@@ -298,7 +322,7 @@ fn read_slice(
     Ok(blocks)
 }
 
-async fn put_slice(
+pub(super) async fn put_slice(
     remote: Arc<RemoteStorage>,
     key: PartitionKey,
     object: ObjectWriter,

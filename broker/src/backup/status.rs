@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use archive::format_time;
+use client::health::backup_summary;
 use futures_util::future::join_all;
 use protocol::messages::backup::{BackupProblem, BackupResponse};
 use tokio::time::timeout;
 
 use super::generation::topic_in_tiered_storage;
+use super::restore::HOLD_KEY;
 use super::service::{Backup, active_brokers};
 use super::step::{BrokerStatus, Request, Response};
 use crate::clock::wall_ms;
@@ -32,7 +35,10 @@ impl Backup {
             restoring_topics: image.restoring_topics().map(|topic| topic.name.to_string()).collect(),
             ..Default::default()
         };
+        response.problems.extend(key_problem(&brokers, &statuses).into_iter().chain(retention_hold(&self.cluster)));
         for (broker_id, status) in brokers.into_iter().zip(statuses) {
+            let other = |(summary, detail)| BackupProblem { broker_id, summary, detail, ..Default::default() };
+            response.problems.extend(status.other_problems.into_iter().map(other));
             response.uploaded_bytes += status.uploaded_bytes.cast_signed();
             response.downloaded_bytes += status.downloaded_bytes.cast_signed();
             response.problems.extend(status.problems.into_iter().map(|(activity, detail)| BackupProblem {
@@ -46,14 +52,70 @@ impl Backup {
         response
     }
 
+    pub(super) fn own_status(&self) -> BrokerStatus {
+        let (archive, current) = (&self.remote.archive, self.remote.problems.current());
+        let (problems, other): (Vec<_>, Vec<_>) =
+            current.into_iter().partition(|(activity, _)| activity.is_known_to_all_releases());
+        let counts = || archive.readable_buckets().map(|bucket| bucket.request_counts());
+        BrokerStatus {
+            now_ms: wall_ms(),
+            uploaded_bytes: counts().map(|counts| counts.uploaded_bytes).sum(),
+            downloaded_bytes: counts().map(|counts| counts.downloaded_bytes).sum(),
+            problems,
+            other_problems: other
+                .into_iter()
+                .map(|(activity, detail)| (activity.summary().to_owned(), detail))
+                .collect(),
+            writing_key: archive.keys().writing_key(),
+            keys: archive.keys().ids().collect(),
+        }
+    }
+
     async fn status_of(&self, broker_id: i32, point_after_ms: i64) -> BrokerStatus {
         let detail = match timeout(PEER_TIMEOUT, self.send(broker_id, &Request::Status { point_after_ms })).await {
             Ok(Ok(Response::Status(status))) => return status,
             Ok(Err(error)) => error.to_string(),
             Ok(Ok(_)) | Err(_) => "the broker did not respond in time; check that it is running".to_owned(),
         };
-        BrokerStatus { now_ms: wall_ms(), problems: vec![(Activity::RestorePoints, detail)], ..Default::default() }
+        BrokerStatus { problems: vec![(Activity::RestorePoints, detail)], ..self.own_status_without_activity() }
     }
+
+    /// Stands in for a broker whose keys and clock are unknown.
+    fn own_status_without_activity(&self) -> BrokerStatus {
+        let BrokerStatus { now_ms, writing_key, keys, .. } = self.own_status();
+        BrokerStatus { now_ms, writing_key, keys, ..Default::default() }
+    }
+}
+
+/// Finds a topic that a restore has put on hold, and whose retention is still limited.
+fn retention_hold(cluster: &Cluster) -> Option<BackupProblem> {
+    let (image, now_ms) = (cluster.image(), wall_ms());
+    let has_hold = |name: &str| image.topic_configs(name).is_some_and(|configs| configs.contains_key(HOLD_KEY));
+    let held = image.topics().filter(|topic| has_hold(&topic.name)).find_map(|topic| {
+        let config = cluster.partitions().topic_config(&topic.name);
+        let is_held = config.retention_hold_until_ms > now_ms && config.retention_ms.is_some() && config.delete;
+        is_held.then(|| (&topic.name, format_time(config.retention_hold_until_ms)))
+    });
+    held.map(|(name, until)| BackupProblem {
+        broker_id: cluster.node_id(),
+        summary: backup_summary::RETENTION_HOLD.to_owned(),
+        detail: format!("raise retention.ms of topic {name} before {until} to keep them; then unset {HOLD_KEY}"),
+        ..Default::default()
+    })
+}
+
+/// Finds a broker that does not use the key with which another one encrypts.
+fn key_problem(brokers: &[i32], statuses: &[BrokerStatus]) -> Option<BackupProblem> {
+    let all = || brokers.iter().zip(statuses);
+    all().filter_map(|(writer, status)| Some((writer, status.writing_key?))).find_map(|(writer, key)| {
+        let (broker_id, _) = all().find(|(_, status)| status.writing_key.is_none() || !status.keys.contains(&key))?;
+        Some(BackupProblem {
+            broker_id: *broker_id,
+            summary: format!("does not use the encryption key {key}, with which broker {writer} writes"),
+            detail: "give all nodes the same ottla.bucket.encryption.key.file, and restart them".to_owned(),
+            ..Default::default()
+        })
+    })
 }
 
 /// The status on a broker without `ottla.bucket`.

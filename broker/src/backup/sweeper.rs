@@ -1,12 +1,12 @@
-//! Periodically deletes expired objects, and checks that those of the newest restore point exist and that no unrelated
-//! cluster uses the prefix.
+//! Periodically audits the newest restore point, deletes expired objects, and looks at the prefix's other generations.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{PointKey, format_time};
+use archive::{Catalog, Expiry, LATEST, PointKey, format_time, generation_time_ms};
+use state::cluster::ClusterBackup;
 use tokio::time::{Instant, sleep};
-use tracing::info;
+use tracing::{debug, info};
 
 use super::error::BackupError;
 use super::service::Backup;
@@ -14,25 +14,30 @@ use crate::remote::Activity;
 
 /// The longest time between sweeps. Each lists the whole generation.
 const INTERVAL_MAX: Duration = Duration::from_secs(6 * 60 * 60);
-/// After a problem, the next sweep follows this many restore points later.
-const RETRY_POINTS: u32 = 10;
+/// The generations are checked after this many restore points. So is everything else after a problem.
+const CHECK_POINTS: u32 = 10;
+const GENERATION_CHECKS: [Activity; 3] = [Activity::PrefixCheck, Activity::BranchCheck, Activity::StaleGenerationCheck];
 
 pub(super) async fn run(backup: Arc<Backup>) {
     let (config, problems) = (backup.cluster.config().backup.clone(), &backup.remote.problems);
     let interval = INTERVAL_MAX.min(Duration::from_millis(config.retention_ms.unsigned_abs() / 4));
-    let mut due = Instant::now();
+    let check_interval = interval.min(config.interval * CHECK_POINTS);
+    let (mut sweep_due, mut check_due) = (Instant::now(), Instant::now());
     loop {
         sleep(config.interval.min(interval)).await;
         if !backup.is_coordinator() {
-            [Activity::Sweep, Activity::Audit, Activity::PrefixCheck]
-                .into_iter()
-                .for_each(|activity| problems.clear(activity, ""));
-            due = Instant::now();
-        } else if Instant::now() >= due && problems.is_uploading() {
-            let swept = sweep(&backup).await;
-            problems.record(Activity::Sweep, &swept);
-            due = Instant::now()
-                + if swept.unwrap_or(false) { interval } else { interval.min(config.interval * RETRY_POINTS) };
+            let own = [Activity::Sweep, Activity::Audit].into_iter().chain(GENERATION_CHECKS);
+            own.for_each(|activity| problems.clear(activity, ""));
+            (sweep_due, check_due) = (Instant::now(), Instant::now());
+        } else if Instant::now() >= check_due && problems.is_uploading() {
+            if Instant::now() >= sweep_due || problems.has(Activity::Audit) {
+                let swept = sweep(&backup).await;
+                problems.record(Activity::Sweep, &swept);
+                sweep_due = Instant::now() + if swept.unwrap_or(false) { interval } else { Duration::ZERO };
+            } else if let Err(error) = check_other_generations(&backup).await {
+                debug!(%error, "failed to list the generations; retrying later");
+            }
+            check_due = Instant::now() + check_interval;
         }
     }
 }
@@ -46,27 +51,63 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
         return Ok(false);
     }
     let Some(newest) = catalog.points(&state.generation).last() else { return Ok(false) };
-    // A cluster does not start a backup beside another's restore points, but two may have started at the same time.
-    let prefix_check =
-        archive.find_unrelated(&catalog, &state.generation).await?.map(describe_other_cluster).map_or(Ok(()), Err);
-    backup.remote.problems.record(Activity::PrefixCheck, &prefix_check);
-    let audited = audit(backup, newest).await?.map_or(Ok(()), Err);
-    backup.remote.problems.record(Activity::Audit, &audited);
+    check_generations(backup, state, &catalog);
     // Older points may be the only complete ones, or the source of a topic that is being restored.
-    if audited.is_err() || backup.cluster.image().restoring_topics().next().is_some() {
+    if !backup.audit(newest).await? || backup.cluster.image().restoring_topics().next().is_some() {
         return Ok(false);
     }
     let Some(now_ms) = backup.cluster.partitions().expiry_clock().now_ms() else { return Ok(false) };
-    let retention_ms = backup.cluster.config().backup.retention_ms;
-    let report = archive.sweep(&catalog, &state.generation, retention_ms, now_ms).await?;
-    if report.deleted_objects > 0 {
+    let config = backup.cluster.config().backup.clone();
+    let expiry = Expiry { retention_ms: config.retention_ms, interval_ms: config.interval.as_millis() as i64, now_ms };
+    let report = archive.sweep(&catalog, &state.generation, expiry).await?;
+    if let Some(name) = report.waits_for {
+        return Err(BackupError::Failed(format!(
+            "generation {name} has no restore point yet, and may need any of them; wait for its cluster, or remove it with \
+             `ottla backup delete`"
+        )));
+    } else if report.deleted_objects > 0 {
         info!(
             objects = report.deleted_objects,
             bytes = report.deleted_bytes,
             "deleted expired objects from the bucket"
         );
     }
-    Ok(prefix_check.is_ok())
+    Ok(true)
+}
+
+/// Takes one request if the cluster has the prefix to itself.
+async fn check_other_generations(backup: &Backup) -> Result<(), BackupError> {
+    let (archive, image) = (&backup.remote.archive, backup.cluster.image());
+    let Some(state) = image.backup() else { return Ok(()) };
+    if archive.generation_names().await?.iter().all(|name| *name == state.generation) {
+        GENERATION_CHECKS.into_iter().for_each(|activity| backup.remote.problems.clear(activity, ""));
+    } else {
+        check_generations(backup, state, &archive.catalog().await?);
+    }
+    Ok(())
+}
+
+/// Reports the generations that keep `ottla.restore=latest` from choosing this cluster's, or keep records too long.
+fn check_generations(backup: &Backup, state: &ClusterBackup, catalog: &Catalog) {
+    const DELETE: &str = "remove a generation that is not needed with `ottla backup delete`";
+    let (problems, own) = (&backup.remote.problems, &state.generation);
+    let Some(newest) = catalog.points(own).last() else { return };
+    // A cluster does not start a backup beside another's restore points, but two may have started at the same time.
+    let unrelated = catalog.find_unrelated(own);
+    problems.set(Activity::PrefixCheck, unrelated.map(describe_other_cluster));
+    let branch = match catalog.select(LATEST, None) {
+        Ok(selected) if selected == newest => None,
+        Ok(selected) => Some(format!("it would choose generation {}", selected.generation)),
+        Err(error) => Some(error.to_string()),
+    };
+    let branch = branch.filter(|_| unrelated.is_none());
+    problems.set(Activity::BranchCheck, branch.map(|reason| format!("{reason}; this cluster's is {own}; {DELETE}")));
+    let oldest_ms = newest.time_ms.saturating_sub(backup.cluster.config().backup.retention_ms);
+    let stale = catalog.generations.iter().find_map(|(name, points)| {
+        let written_ms = points.last().map(|point| point.time_ms).or_else(|| generation_time_ms(name))?;
+        (written_ms < oldest_ms).then(|| format!("{name} was last written at {}; {DELETE}", format_time(written_ms)))
+    });
+    problems.set(Activity::StaleGenerationCheck, stale);
 }
 
 fn describe_other_cluster(newest: &PointKey) -> String {
@@ -76,23 +117,4 @@ fn describe_other_cluster(newest: &PointKey) -> String {
         newest.generation,
         format_time(newest.time_ms)
     )
-}
-
-/// Describes what the restore point lacks, if anything.
-async fn audit(backup: &Backup, point: &PointKey) -> Result<Option<String>, BackupError> {
-    const REMEDY: &str = "run `ottla backup now --full` to upload the local logs again, and then `ottla backup verify`";
-    let incomplete = match backup.remote.archive.find_missing_slices(point).await {
-        Err(error) if error.is_damage() => return Ok(Some(format!("{error}; {REMEDY}"))),
-        incomplete => incomplete?,
-    };
-    let image = backup.cluster.image();
-    let mut names =
-        incomplete.iter().filter_map(|id| Some(format!("{}-{}", image.topic_by_id(id.topic_id)?.name, id.partition)));
-    Ok(names.next().map(|name| {
-        format!(
-            "objects of {name} and {} other partitions are missing; check that no lifecycle rule deletes objects under the \
-             prefix; {REMEDY}",
-            names.count()
-        )
-    }))
 }

@@ -1,33 +1,43 @@
 //! Uploads what a restore point needs beyond the slices.
 //!
-//! A partition with a block's worth of new stable records gets a slice. The rest, its *tail*, shares an object with the
-//! tails of the broker's other partitions, so quiet partitions cost no requests of their own. Only restore points refer
-//! to tails, and a new leader uploads them again.
+//! A partition with enough new stable records gets a slice. The rest, its *tail*, shares an object with the tails of the
+//! broker's other partitions, so the number of requests follows the bytes and not the partitions. Only restore points
+//! refer to tails, and a new leader uploads them again.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{Extent, ObjectWriter, PartitionPoint, shared_key};
+use archive::{Coverage, Extent, ObjectWriter, PartitionPoint, shared_key};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use state::cluster::PartitionBackup;
 use storage::ReadError;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use super::error::BackupError;
-use super::log_reader::{read_block, read_failure};
+use super::log_reader::{read_block, read_failure, size_bytes};
 use super::slices::{UploadGoal, Uploader, committed, invalidations, reconcile};
 use super::upload_loop::CONCURRENT_PARTITIONS;
 use crate::clock::wall_ms;
 use crate::cluster::new_id;
+use crate::memory::blocking;
 use crate::partition::{CompactionPause, Partition, PartitionKey};
 use crate::remote::BLOCK_BYTES;
 
-/// An older tail becomes a slice, because its objects also keep the deleted records of other partitions in the bucket.
+/// An older tail is uploaded again, because its objects also keep the deleted records of other partitions in the bucket.
 const TAIL_AGE_MAX: Duration = Duration::from_secs(6 * 60 * 60);
 /// This many small blocks are uploaded again as one, which keeps restore points small and restores fast.
 const MERGED_BLOCKS: usize = 6;
+/// A smaller block is uploaded again with the next records, because its entry would cost about as much as its content.
+const TINY_BLOCK_BYTES: u32 = 4 << 10;
+/// About what a partition allocates for a restore point, apart from its records.
+pub(super) const ROW_BYTES: usize = 2 << 10;
+/// An old tail of this size becomes a slice.
+const OLD_SLICE_MIN_BYTES: usize = 256 << 10;
+/// If more partitions than this have a block's worth of new records, they all wait until they have half a slice.
+const SMALL_SLICES_MAX: usize = 16;
 
 /// A partition's offsets at a restore point.
 pub(super) struct PartitionEnd {
@@ -47,9 +57,22 @@ impl PartitionEnd {
         let end_offset = partition.high_watermark();
         PartitionEnd { partition, leader_epoch, stable_offset, end_offset, _pause }
     }
+
+    /// Returns a row without the records that no slice has.
+    fn without_tail(&self, uploader: &Uploader, coverage: Coverage) -> PartitionPoint {
+        let backup = PartitionBackup::clone(&committed(&uploader.cluster.image(), &self.partition));
+        let row =
+            PartitionPoint { coverage, ..PartitionPoint::of_slices(self.partition.id(), self.leader_epoch, backup) };
+        let end_offset = self.end_offset;
+        match coverage {
+            Coverage::Excluded => {
+                PartitionPoint { start_offset: end_offset, stable_offset: end_offset, end_offset, ..row }
+            }
+            Coverage::Complete | Coverage::Incomplete => row,
+        }
+    }
 }
 
-#[derive(Clone)]
 struct Tail {
     leader_epoch: i32,
     revision: u32,
@@ -73,28 +96,45 @@ pub(super) struct Tails {
 }
 
 impl Tails {
-    /// Uploads the partitions up to their ends. Those of topics that were deleted meanwhile are left out.
+    /// Uploads the partitions up to their ends. Those of topics that were deleted meanwhile are left out. If the point
+    /// `may_be_partial`, a log that cannot be read is reported as incomplete.
     pub(super) async fn upload(
         &mut self,
         uploader: &Uploader,
-        ends: Vec<PartitionEnd>,
+        mut ends: Vec<PartitionEnd>,
         point_number: u64,
+        may_be_partial: bool,
     ) -> Result<Vec<PartitionPoint>, BackupError> {
         let generation = uploader.generation().await?;
         let invalidations = invalidations(&uploader.cluster.image());
         if self.generation != generation || self.invalidations != invalidations {
             *self = Tails { generation, invalidations, partitions: HashMap::new() };
         }
+        // A restore reads the partitions in this order.
+        ends.sort_by_key(|end| end.partition.id());
         let age_max =
             TAIL_AGE_MAX.min(Duration::from_millis(uploader.cluster.config().backup.retention_ms.unsigned_abs()));
-        let slices = stream::iter(0..ends.len()).map(|index| self.upload_slices(uploader, &ends[index], age_max));
-        slices.buffer_unordered(CONCURRENT_PARTITIONS).try_collect::<()>().await?;
+        let min_bytes = slice_min_bytes(uploader, &ends);
+        let slices =
+            stream::iter(0..ends.len()).map(|index| self.upload_slices(uploader, &ends[index], min_bytes, age_max));
+        let slices = slices.buffer_unordered(CONCURRENT_PARTITIONS).map(|uploaded| match uploaded {
+            // The tail fails in the same way.
+            Err(BackupError::Unreadable(_)) if may_be_partial => Ok(()),
+            uploaded => uploaded,
+        });
+        slices.try_collect::<()>().await?;
 
-        let mut writer = TailWriter { uploader, generation: &self.generation, point_number, object: None };
-        let (mut points, mut tails) = (Vec::new(), HashMap::new());
+        // Taken, so that memory never holds the old and the new tails. After a failure, all are uploaded again.
+        let (mut previous, generation) = (std::mem::take(&mut self.partitions), &self.generation);
+        let mut writer = TailWriter { uploader, generation, point_number, object: None, object_sizes: HashMap::new() };
+        let (mut points, mut tails) = (Vec::with_capacity(ends.len()), HashMap::new());
         for end in ends {
-            let previous = self.partitions.get(&end.partition.key());
-            match writer.add(&end, previous, age_max).await {
+            uploader.cluster.memory().will_allocate(ROW_BYTES);
+            if end.partition.is_excluded_from_backup() {
+                points.push(end.without_tail(uploader, Coverage::Excluded));
+                continue;
+            }
+            match writer.add(&end, previous.remove(&end.partition.key()).as_ref(), age_max).await {
                 Ok((point, tail)) => {
                     points.extend(
                         Some(point).filter(|point| point.end_offset > 0 || point.backup != PartitionBackup::default()),
@@ -102,10 +142,17 @@ impl Tails {
                     tails.extend((!tail.blocks.is_empty()).then(|| (end.partition.key(), tail)));
                 }
                 Err(BackupError::Interrupted(_)) if is_deleted(uploader, &end) => {}
+                Err(BackupError::Unreadable(_)) if may_be_partial => {
+                    points.push(end.without_tail(uploader, Coverage::Incomplete));
+                }
                 Err(error) => return Err(error),
             }
         }
         writer.flush().await?;
+        let kept = tails.values_mut().flat_map(|tail| &mut tail.blocks).map(|block| &mut block.extent);
+        for extent in points.iter_mut().flat_map(|point| &mut point.tail).chain(kept) {
+            extent.object_bytes = extent.object_bytes.or_else(|| writer.object_sizes.get(&extent.block.key).copied());
+        }
         self.partitions = tails;
         Ok(points)
     }
@@ -114,11 +161,15 @@ impl Tails {
         &self,
         uploader: &Uploader,
         end: &PartitionEnd,
+        min_bytes: usize,
         age_max: Duration,
     ) -> Result<(), BackupError> {
         let (partition, tail) = (&end.partition, self.partitions.get(&end.partition.key()));
         let is_old = tail.is_some_and(|tail| tail.blocks.iter().any(|block| block.uploaded_at.elapsed() >= age_max));
-        let goal = UploadGoal { end_offset: end.stable_offset, min_bytes: if is_old { 0 } else { BLOCK_BYTES } };
+        let goal = UploadGoal {
+            end_offset: end.stable_offset,
+            min_bytes: if is_old { OLD_SLICE_MIN_BYTES } else { min_bytes },
+        };
         loop {
             let backup = committed(&uploader.cluster.image(), partition);
             let last_block =
@@ -137,6 +188,19 @@ impl Tails {
     }
 }
 
+/// How many new bytes a partition needs for a slice. A slice costs a request, but a tail is uploaded again later.
+fn slice_min_bytes(uploader: &Uploader, ends: &[PartitionEnd]) -> usize {
+    let image = uploader.cluster.image();
+    let large: Vec<_> = ends.iter().filter(|end| end.partition.log().size_bytes() >= BLOCK_BYTES as u64).collect();
+    let has_block = |PartitionEnd { partition, stable_offset, .. }: &PartitionEnd| {
+        let offsets = committed(&image, partition).end_offset..*stable_offset;
+        !offsets.is_empty() && !partition.is_excluded_from_backup() && size_bytes(partition, &offsets) >= BLOCK_BYTES
+    };
+    let has_many = large.len() > SMALL_SLICES_MAX
+        && blocking(|| large.iter().filter(|end| has_block(end)).nth(SMALL_SLICES_MAX).is_some());
+    if has_many { BLOCK_BYTES.max(uploader.slice_bytes / 2) } else { BLOCK_BYTES }
+}
+
 fn is_deleted(uploader: &Uploader, end: &PartitionEnd) -> bool {
     uploader.cluster.quorum().image().topic_by_id(end.partition.key().0).is_none()
 }
@@ -146,7 +210,9 @@ struct TailWriter<'a> {
     uploader: &'a Uploader,
     generation: &'a str,
     point_number: u64,
-    object: Option<ObjectWriter>,
+    object: Option<(ObjectWriter, OwnedSemaphorePermit)>,
+    /// The sizes of the objects that have been uploaded.
+    object_sizes: HashMap<String, u64>,
 }
 
 impl TailWriter<'_> {
@@ -176,6 +242,7 @@ impl TailWriter<'_> {
             } else if !is_complete {
                 continue;
             }
+            blocks.shrink_to_fit();
             let tail: Vec<Extent> = blocks.iter().map(|block| block.extent.clone()).collect();
             let uploaded_bytes = backup.size_bytes() + tail.iter().map(|extent| extent.positions.end).sum::<u64>();
             let size_bytes =
@@ -193,6 +260,7 @@ impl TailWriter<'_> {
                     size_bytes,
                     backup,
                     tail,
+                    coverage: Coverage::Complete,
                 },
                 new_tail,
             ));
@@ -209,6 +277,7 @@ impl TailWriter<'_> {
         let next_offset = |blocks: &[TailBlock]| blocks.last().map_or(tail_start, |block| block.extent.offsets.end);
         let mut merges = 0;
         if next_offset(blocks) < end.end_offset {
+            blocks.pop_if(|block| block.extent.block.size_bytes < TINY_BLOCK_BYTES);
             while let Some(kept) = blocks.len().checked_sub(MERGED_BLOCKS - 1)
                 && blocks[kept..].iter().all(|block| block.merges == merges)
                 && blocks[kept..].iter().map(|block| block.extent.block.size_bytes as usize).sum::<usize>()
@@ -228,12 +297,15 @@ impl TailWriter<'_> {
                 Err(ReadError::OutOfRange { start, .. }) if offset < start => return Ok(false),
                 Err(error) => return Err(read_failure(&end.partition, offset, &error)),
             };
-            let random = new_id()?;
-            let object = self
-                .object
-                .get_or_insert_with(|| ObjectWriter::new(shared_key(self.generation, self.point_number, random)));
+            let (object, _) = match &mut self.object {
+                Some(object) => object,
+                None => {
+                    let key = shared_key(self.generation, self.point_number, new_id()?);
+                    self.object.insert((self.uploader.remote.archive.writer(key), self.uploader.acquire_slot().await))
+                }
+            };
             blocks.push(TailBlock { extent: block.write(object, 0, wall_ms()), merges, uploaded_at: Instant::now() });
-            if object.size_bytes() >= self.uploader.slice_bytes / 2 {
+            if object.size_bytes() + BLOCK_BYTES / 2 >= self.uploader.slice_bytes {
                 self.flush().await?;
             }
         }
@@ -241,8 +313,10 @@ impl TailWriter<'_> {
     }
 
     async fn flush(&mut self) -> Result<(), BackupError> {
-        let Some(object) = self.object.take() else { return Ok(()) };
+        let Some((object, _slot)) = self.object.take() else { return Ok(()) };
+        self.object_sizes.insert(object.key().to_owned(), object.size_bytes() as u64);
         self.uploader.remote.upload_limit.acquire(object.size_bytes()).await;
-        Ok(self.uploader.remote.archive.put(object).await?)
+        self.uploader.remote.archive.put(object).await?;
+        self.uploader.confirm_directory(self.generation).await
     }
 }

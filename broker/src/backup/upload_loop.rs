@@ -52,7 +52,7 @@ pub(super) async fn run(uploader: Arc<Uploader>) {
 
 fn due_partitions(uploader: &Uploader, measured: &mut Measured) -> Vec<(Arc<Partition>, UploadGoal)> {
     let (image, before, mut due) = (uploader.cluster.image(), std::mem::take(measured), Vec::new());
-    for partition in uploader.led_partitions() {
+    for partition in uploader.led_partitions().into_iter().filter(|partition| !partition.is_excluded_from_backup()) {
         let (backup, log, end_offset) =
             (committed(&image, &partition), partition.log(), partition.last_stable_offset());
         // A closed segment cannot be evicted, nor lose its tombstones, until all of it is in slices.
@@ -95,12 +95,13 @@ fn needs_rewrite(partition: &Partition, backup: &PartitionBackup, retention_ms: 
     let log = partition.log();
     if backup.is_tiered
         || backup.manifest.is_none()
-        || !log.config().compact
+        || partition.is_excluded_from_backup()
         || log.cleaned_offset() <= backup.start_offset
     {
         return false;
     }
-    let is_old = wall_ms().saturating_sub(backup.revision_time_ms) > retention_ms;
+    // A revision from the future was uploaded while the clock was wrong.
+    let is_old = wall_ms().abs_diff(backup.revision_time_ms) > retention_ms.unsigned_abs();
     backup.size_bytes() > 2 * log.size_bytes() + BLOCK_BYTES as u64
         || is_old && backup.size_bytes() > blocking(|| log.bytes_below(backup.end_offset))
 }

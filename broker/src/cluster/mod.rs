@@ -239,6 +239,13 @@ impl Cluster {
     /// # Errors
     /// A Kafka error code if the quorum cannot accept the command now.
     pub(crate) async fn propose(self: &Arc<Self>, command: Command) -> Result<CommandResult, ErrorCode> {
+        // Only a node without `ottla.restore` serves clients this early. Its topics would take the restored topics' names.
+        if let Command::CreateTopics(topics) = &command
+            && self.quorum.image().backup().is_some_and(|backup| backup.restore.is_some())
+        {
+            let error = ApiError::new(ErrorCode::NOT_CONTROLLER, "The cluster is being restored. Try again later.");
+            return Ok(CommandResult::Items(vec![Err(error); topics.len()]));
+        }
         let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
             Ok(reserved) => reserved,
             Err(rejected) => return Ok(rejected),

@@ -278,7 +278,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             }
             () = sleep_until(self.clock, deadline_ms) => {
                 let (now, expiry_ms) = (self.clock.now(), self.partition.expiry_clock().now_ms());
-                self.machine.trust_wall_clock(expiry_ms.is_some());
+                self.machine.trust_wall_clock(expiry_ms.is_some() && !self.partition.is_retention_held());
                 let now = Now { wall_ms: expiry_ms.unwrap_or(now.wall_ms), ..now };
                 let output = self.machine.expire(self.machine_clock.machine_time(now));
                 self.apply_output(output);

@@ -24,7 +24,7 @@ async fn execute(context: &Context, request: &BackupRequest) -> Result<BackupRes
     let restores_topic = !request.restore_topic.is_empty();
     let is_change = request.point_after_ms != 0 || request.is_full || restores_topic;
     context.check_cluster(if is_change { Operation::Alter } else { Operation::Describe })?;
-    let Some(backup) = context.broker.backup() else {
+    let Some(backup) = context.broker.backup().filter(|backup| backup.is_writable() || !is_change) else {
         return match is_change {
             true => {
                 Err(ApiError::new(ErrorCode::INVALID_REQUEST, "There is no backup. Set ottla.bucket on all nodes."))

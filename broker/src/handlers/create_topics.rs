@@ -106,6 +106,7 @@ fn validate(context: &Context, topic: CreatableTopic, preceding_partitions: usiz
     let new = NewTopic { name: topic.name, id, assignments: assignments?, configs, follows_default_factor };
     image.check_new_topic(&new)?;
     config::validate_topic_configs(&context.broker.config(), &new.configs)?;
+    config::validate_tiering_change(&image, &new.name, &new.configs)?;
     Ok(new)
 }
 

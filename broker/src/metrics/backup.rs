@@ -39,7 +39,7 @@ const GAUGES: [(&str, &str); 3] = [
 ];
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
-    let Some(remote) = view.broker.partitions().remote() else { return };
+    let Some(remote) = view.broker.partitions().remote().filter(|remote| remote.is_writable()) else { return };
     let image = view.broker.image();
     let since_ms = image.backup().and_then(|backup| {
         backup.newest_point.map(|point| point.started_ms).or_else(|| archive::generation_time_ms(&backup.generation))
@@ -48,7 +48,8 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let help = "Age of the newest restore point, or the time without one.";
     out.single("ottla_backup_restore_point_age_seconds", Gauge, help, age_ms.max(0) as f64 / 1e3);
     let help = "Kinds of work with the bucket that are failing on this broker.";
-    out.single("ottla_backup_problems", Gauge, help, remote.problems.current().len());
+    let failures = remote.problems.current().into_iter().filter(|(activity, _)| !activity.is_warning());
+    out.single("ottla_backup_problems", Gauge, help, failures.count());
 
     let counts = remote.archive.bucket().request_counts();
     let name = "ottla_bucket_requests_total";

@@ -8,6 +8,8 @@ use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, T
 use tracing::warn;
 
 use super::Partition;
+use crate::clock::wall_ms;
+use crate::config::TopicConfig;
 use crate::mutex::lock;
 
 const NOT_TIERED: i64 = -1;
@@ -30,6 +32,22 @@ struct Fields {
     restorable_end_offset: i64,
     compaction_pauses: u32,
     is_compacting: bool,
+    /// `ottla.backup.exclude`.
+    is_excluded: bool,
+    /// `ottla.retention.hold.until`.
+    hold_until_ms: i64,
+    tier_check: Option<TierCheck>,
+}
+
+/// A pending check that tiered storage still has the records of the local log. The rest is not evicted meanwhile.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TierCheck {
+    /// Whether the records are downloaded. Otherwise only the sizes of their objects are checked.
+    pub(crate) reads_records: bool,
+    /// The records below this offset have been checked.
+    pub(crate) next_offset: i64,
+    /// Tells a check from the one that it has replaced.
+    restarts: u32,
 }
 
 impl Fields {
@@ -40,15 +58,21 @@ impl Fields {
 
 impl BackupState {
     pub(super) fn new() -> BackupState {
-        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields: Mutex::default() }
+        // A check that was requested before a restart is forgotten, so every log starts with one.
+        let fields = Mutex::new(Fields { tier_check: Some(TierCheck::default()), ..Fields::default() });
+        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields }
     }
 
     pub(super) fn tiered_start_offset(&self) -> Option<i64> {
         Some(self.tiered_start_offset.load(Ordering::Acquire)).filter(|offset| *offset != NOT_TIERED)
     }
 
-    pub(super) fn set_local_retention(&self, local_retention: Option<LocalRetention>) {
-        self.update(|fields| fields.local_retention = local_retention);
+    pub(super) fn configure(&self, config: &TopicConfig) {
+        self.update(|fields| {
+            fields.local_retention = config.local_retention;
+            fields.is_excluded = config.is_excluded_from_backup;
+            fields.hold_until_ms = config.retention_hold_until_ms;
+        });
     }
 
     fn update(&self, change: impl FnOnce(&mut Fields)) {
@@ -86,6 +110,17 @@ impl Partition {
         self.topic() != TRANSACTIONS_TOPIC
     }
 
+    /// Whether the topic has `ottla.backup.exclude`.
+    pub(crate) fn is_excluded_from_backup(&self) -> bool {
+        lock(&self.backup.fields).is_excluded
+    }
+
+    /// Whether nothing may expire by time yet, because it has just been restored.
+    pub(crate) fn is_retention_held(&self) -> bool {
+        let until_ms = lock(&self.backup.fields).hold_until_ms;
+        until_ms > 0 && wall_ms() < until_ms && !self.dir().space.is_scarce()
+    }
+
     pub(super) fn apply_backup_state(&self, image: &Image) {
         self.backup.update(|fields| fields.uploaded = image.partition_backup(self.id()).cloned());
     }
@@ -102,13 +137,37 @@ impl Partition {
 
     /// The offset below which a topic with `remote.storage.enable` may remove local segments.
     pub(super) fn evictable_end_offset(&self) -> i64 {
-        self.tier().map_or(0, |tier| tier.end_offset)
+        let uploaded_offset = self.tier().map_or(0, |tier| tier.end_offset);
+        self.tier_check().map_or(uploaded_offset, |check| check.next_offset.min(uploaded_offset))
     }
 
-    /// Called on every replica before the leader notes its end for a restore point.
-    pub(crate) fn on_restore_point_started(&self) {
-        let high_watermark = self.high_watermark();
-        lock(&self.backup.fields).point_start_offset = high_watermark;
+    pub(crate) fn tier_check(&self) -> Option<TierCheck> {
+        lock(&self.backup.fields).tier_check
+    }
+
+    /// Stops eviction until the local records have been found in tiered storage, or uploaded again.
+    pub(crate) fn request_tier_check(&self, reads_records: bool) {
+        let check = &mut lock(&self.backup.fields).tier_check;
+        let TierCheck { reads_records: was_reading, restarts, .. } = check.unwrap_or_default();
+        let reads_records = reads_records || was_reading;
+        *check = Some(TierCheck { reads_records, next_offset: 0, restarts: restarts.wrapping_add(1) });
+    }
+
+    /// Records the progress of `check`, or with `None` its end. Returns false if it has been restarted since.
+    pub(crate) fn advance_tier_check(&self, check: TierCheck, next_offset: Option<i64>) -> bool {
+        let current = &mut lock(&self.backup.fields).tier_check;
+        let is_current = current.is_some_and(|current| current.restarts == check.restarts);
+        if is_current {
+            *current = next_offset.map(|next_offset| TierCheck { next_offset, ..check });
+            self.dir().total_retention.request_check();
+        }
+        is_current
+    }
+
+    /// Called on every replica before the leader notes its end for a restore point, which may not include the partition.
+    pub(crate) fn on_restore_point_started(&self, is_included: bool) {
+        let (high_watermark, mut fields) = (self.high_watermark(), lock(&self.backup.fields));
+        fields.point_start_offset = if is_included { high_watermark } else { fields.restorable_end_offset };
     }
 
     pub(super) fn on_restore_point_completed(&self) {
@@ -118,14 +177,20 @@ impl Partition {
 
     /// Whether the cluster has a bucket in which this partition belongs.
     pub(super) fn has_backup(&self) -> bool {
-        self.shared.remote.get().is_some() && self.is_backed_up()
+        // An excluded log counts until its slices are given up, because it could otherwise continue after a gap.
+        let is_given_up = |fields: &Fields| {
+            fields.is_excluded && fields.uploaded.as_ref().is_none_or(|uploaded| uploaded.manifest.is_none())
+        };
+        self.shared.remote.get().is_some_and(|remote| remote.is_writable())
+            && self.is_backed_up()
+            && !is_given_up(&lock(&self.backup.fields))
     }
 
     /// The offset from which records may be missing from the bucket, or `None` if the partition has no backup.
     pub(super) fn uploaded_end_offset(&self) -> Option<i64> {
-        let fields = lock(&self.backup.fields);
+        let (has_backup, fields) = (self.has_backup(), lock(&self.backup.fields));
         let slices_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
-        self.has_backup().then(|| slices_end_offset.max(fields.restorable_end_offset))
+        has_backup.then(|| slices_end_offset.max(fields.restorable_end_offset))
     }
 
     /// The offset from which retention keeps records because they are not in a restore point yet.

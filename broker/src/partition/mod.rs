@@ -61,7 +61,7 @@ use crate::config::{SchemaValidation, TopicConfig};
 use crate::remote::RemoteStorage;
 
 pub(crate) use append::{AppendJob, ResponseIndex, append_batches, try_append_inline};
-pub(crate) use backup_state::CompactionPause;
+pub(crate) use backup_state::{CompactionPause, TierCheck};
 pub(crate) use change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use checkpoints::run_checkpointer;
 pub(crate) use cleaner::{CLEANER_STATS, Cleaner};
@@ -381,7 +381,7 @@ impl Partition {
         self.flush_immediately.store(immediately, Ordering::Release);
         let is_validated = config.schema_validation != SchemaValidation::default();
         self.needs_schema_check.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
-        self.backup.set_local_retention(config.local_retention);
+        self.backup.configure(config);
         self.log().set_config(config.log_config());
     }
 

@@ -82,9 +82,11 @@ impl Partition {
             .is_none_or(|(own, all)| all.iter().filter(|theirs| agrees(&own, theirs)).count() * 2 > all.len())
     }
 
-    /// Returns `retention.ms` and `retention.bytes`. One that is this broker's default is raised to what a majority has.
+    /// Returns `retention.ms` and `retention.bytes` as they apply now. One that is this broker's default is raised to what
+    /// a majority has.
     pub(crate) fn agreed_retention(&self, topic: &LogConfig) -> (Option<u64>, Option<u64>) {
-        let Some((own, all)) = self.retention_defaults() else { return (topic.retention_ms, topic.retention_bytes) };
+        let retention_ms = topic.retention_ms.filter(|_| !self.is_retention_held());
+        let Some((own, all)) = self.retention_defaults() else { return (retention_ms, topic.retention_bytes) };
         let agreed = |value: Option<u64>, default: fn(&RetentionDefaults) -> Option<u64>| {
             let mut limits: Vec<u64> = all.iter().map(|theirs| default(theirs).unwrap_or(u64::MAX)).collect();
             limits.sort_unstable();
@@ -92,7 +94,7 @@ impl Partition {
             value.map(|value| value.max(majority.unwrap_or(0))).filter(|value| *value < u64::MAX)
         };
         (
-            agreed(topic.retention_ms, |defaults| defaults.age_ms),
+            agreed(retention_ms, |defaults| defaults.age_ms),
             agreed(topic.retention_bytes, |defaults| defaults.size_bytes),
         )
     }

@@ -4,7 +4,7 @@
 //! other partition. Each block belongs to a task, which holds its share of the memory budget until the consumer has moved
 //! on. Downloads queue for that budget instead of evicting blocks, so many consumers cannot make each other thrash.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -75,6 +75,8 @@ pub(crate) struct BlockCache {
     max_wait_ms: AtomicU64,
     problems: Arc<Problems>,
     stats: Arc<RemoteStats>,
+    /// The partitions in which a read has found damage.
+    damaged: Mutex<BTreeSet<(Uuid, i32)>>,
 }
 
 impl BlockCache {
@@ -93,6 +95,7 @@ impl BlockCache {
             max_wait_ms: AtomicU64::new(0),
             problems: Arc::clone(problems),
             stats: Arc::clone(stats),
+            damaged: Mutex::default(),
         })
     }
 
@@ -104,6 +107,11 @@ impl BlockCache {
     /// `remote.fetch.max.wait.ms`.
     pub(crate) fn max_wait(&self) -> Duration {
         Duration::from_millis(self.max_wait_ms.load(Ordering::Relaxed))
+    }
+
+    /// Returns the partitions in which reads have found damage since the last call.
+    pub(crate) fn take_damaged(&self) -> BTreeSet<(Uuid, i32)> {
+        std::mem::take(&mut lock(&self.damaged))
     }
 
     /// Returns the block that covers `offset`, or starts its download.
@@ -197,6 +205,7 @@ impl BlockCache {
                 self.problems.clear(Activity::TieredReads, &subject);
             }
             Err(error) if error.is_damage() => {
+                lock(&self.damaged).insert(request.key);
                 let remedy =
                     "put the object back, or move the consumers past it; `ottla backup verify` lists its offsets";
                 self.problems.report(Activity::TieredReads, &subject, format!("{subject}: {error}; {remedy}"));

@@ -6,10 +6,11 @@ mod rate_limit;
 mod stats;
 mod timestamp_search;
 
+use std::fs::File;
 use std::sync::Arc;
 
-use archive::Archive;
-use bucket::{Bucket, BucketError};
+use archive::{Archive, KeyRing};
+use bucket::Bucket;
 
 use crate::config::{BackupConfig, BrokerConfig};
 pub(crate) use block_cache::{BlockCache, BlockRequest};
@@ -21,7 +22,7 @@ pub(crate) use timestamp_search::{find_max_timestamp, find_timestamp};
 /// The usual size of a block of records, which is also what a consumer fetches from a partition by default.
 pub(crate) const BLOCK_BYTES: usize = 1 << 20;
 
-/// Exists only if `ottla.bucket` is set.
+/// Exists only if `ottla.bucket` or `ottla.restore.bucket` is set.
 pub(crate) struct RemoteStorage {
     pub(crate) archive: Archive,
     pub(crate) blocks: Arc<BlockCache>,
@@ -34,13 +35,25 @@ impl RemoteStorage {
     /// Opens the configured bucket, if there is one, without contacting it.
     ///
     /// # Errors
-    /// If credentials are missing or malformed.
-    pub(crate) fn open(config: &BrokerConfig) -> Result<Option<Arc<RemoteStorage>>, BucketError> {
-        let Some(url) = &config.backup.bucket else { return Ok(None) };
-        let archive = Archive::new(Bucket::open(url)?, config.limits.cached_manifests());
+    /// If credentials or encryption keys are missing or malformed.
+    pub(crate) fn open(config: &BrokerConfig) -> Result<Option<Arc<RemoteStorage>>, String> {
+        let open = |name: &str, url: &Option<String>| {
+            url.as_deref().map(Bucket::open).transpose().map_err(|error| format!("cannot use {name}: {error}"))
+        };
+        let own = open("ottla.bucket", &config.backup.bucket)?;
+        let mut source = open("ottla.restore.bucket", &config.backup.restore_bucket)?;
+        let Some(bucket) = own.or_else(|| source.take().map(Bucket::into_read_only)) else { return Ok(None) };
+        let keys = config.backup.encryption_key_file.as_deref().map(read_keys).transpose()?.unwrap_or_default();
+        let archive =
+            source.into_iter().fold(Archive::new(bucket, keys, config.limits.cached_manifests()), Archive::with_source);
         let (problems, stats) = (Arc::<Problems>::default(), Arc::<RemoteStats>::default());
         let blocks = BlockCache::new(&archive, config.limits.bucket_transfer_bytes(), &problems, &stats);
         Ok(Some(Arc::new(RemoteStorage { archive, blocks, problems, stats, upload_limit: RateLimit::new() })))
+    }
+
+    /// Whether the cluster has a backup of its own. A drill may only read that of another.
+    pub(crate) fn is_writable(&self) -> bool {
+        !self.archive.bucket().is_read_only()
     }
 
     /// Applies the settings that can change at runtime.
@@ -48,4 +61,11 @@ impl RemoteStorage {
         self.upload_limit.set(config.upload_bytes_per_second);
         self.blocks.configure(config);
     }
+}
+
+fn read_keys(path: &str) -> Result<KeyRing, String> {
+    // The path is left out, because a user may have put the key itself there.
+    let keys =
+        File::open(path).map_err(|error| format!("{error}; give the path of a readable file")).and_then(KeyRing::read);
+    keys.map_err(|error| format!("cannot use ottla.bucket.encryption.key.file: {error}"))
 }

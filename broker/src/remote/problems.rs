@@ -5,8 +5,9 @@ use std::fmt::Display;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use client::health::backup_summary;
 use serde::{Deserialize, Serialize};
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::mutex::lock;
 
@@ -24,6 +25,10 @@ pub(crate) enum Activity {
     Sweep,
     Audit,
     PrefixCheck,
+    PartialPoint,
+    TierRepair,
+    BranchCheck,
+    StaleGenerationCheck,
 }
 
 impl Activity {
@@ -35,9 +40,23 @@ impl Activity {
             Activity::TieredRetention => "cannot apply retention to tiered storage",
             Activity::Restore => "cannot restore from the backup",
             Activity::Sweep => "cannot delete expired objects",
-            Activity::Audit => "the newest restore point is incomplete",
+            Activity::Audit => backup_summary::INCOMPLETE_POINT,
             Activity::PrefixCheck => "the bucket's prefix also holds the backup of another cluster",
+            Activity::PartialPoint => backup_summary::PARTIAL_POINT,
+            Activity::TierRepair => "cannot check tiered storage or replace its lost objects",
+            Activity::BranchCheck => backup_summary::BRANCHED_HISTORY,
+            Activity::StaleGenerationCheck => backup_summary::STALE_GENERATION,
         }
+    }
+
+    /// Whether the backup works, but needs the operator's attention.
+    pub(crate) fn is_warning(self) -> bool {
+        backup_summary::WARNINGS.contains(&self.summary())
+    }
+
+    /// Whether brokers of every release can decode the name.
+    pub(crate) fn is_known_to_all_releases(self) -> bool {
+        self <= Activity::PrefixCheck
     }
 }
 
@@ -62,8 +81,10 @@ impl Problems {
 
     pub(crate) fn report(&self, activity: Activity, subject: &str, detail: String) {
         let mut problems = lock(&self.0);
-        if !problems.contains_key(&activity) {
-            error!("{}: {detail}", activity.summary());
+        match problems.contains_key(&activity) {
+            true => {}
+            false if activity.is_warning() => warn!("{}: {detail}", activity.summary()),
+            false => error!("{}: {detail}", activity.summary()),
         }
         problems.insert(activity, Problem { subject: subject.to_owned(), detail, seen_at: Instant::now() });
     }
@@ -74,6 +95,15 @@ impl Problems {
             problems.remove(&activity);
             info!(problem = activity.summary(), "backup problem resolved");
         }
+    }
+
+    /// Reports `detail`, or ends the problem if there is none.
+    pub(crate) fn set(&self, activity: Activity, detail: Option<String>) {
+        self.record(activity, &detail.map_or(Ok(()), Err));
+    }
+
+    pub(crate) fn has(&self, activity: Activity) -> bool {
+        lock(&self.0).contains_key(&activity)
     }
 
     /// Whether slices and restore points are being written. Other work with the bucket can wait until they are.

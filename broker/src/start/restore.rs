@@ -1,15 +1,21 @@
 //! The steps of startup that concern `ottla.bucket`.
 
+use std::io;
 use std::sync::Arc;
 
 use raft::QuorumConfig;
+use storage::{OsDisk, file_io};
 
 use super::BrokerError;
 use crate::backup::{prepare_to_run_without_bucket, restored_cluster_id};
 use crate::broker::Broker;
 use crate::config::{BrokerConfig, Roles};
 use crate::health::Health;
+use crate::memory::blocking;
 use crate::remote::RemoteStorage;
+
+/// Exists from the first start with `ottla.restore` until the node has seen the outcome.
+const PENDING_FILE: &str = "ottla-restore-pending";
 
 /// Opens the bucket, if there is one. A node that may create a cluster for `ottla.restore` gives it the original's ID.
 pub(super) async fn open_bucket(
@@ -17,8 +23,7 @@ pub(super) async fn open_bucket(
     quorum: &mut QuorumConfig,
     may_create_cluster: bool,
 ) -> Result<Option<Arc<RemoteStorage>>, BrokerError> {
-    let remote = RemoteStorage::open(config)
-        .map_err(|error| BrokerError::Config(format!("cannot use ottla.bucket: {error}")))?;
+    let remote = RemoteStorage::open(config).map_err(BrokerError::Config)?;
     // A directory that was formatted in advance has its cluster ID already.
     let needs_id = || quorum.cluster_id.is_none() && !config.data_dir().join("meta.properties").exists();
     if let Some(remote) = &remote
@@ -32,18 +37,32 @@ pub(super) async fn open_bucket(
     Ok(remote)
 }
 
+/// Remembers that a node with a new data directory expects a restore. Blocks on I/O.
+pub(super) fn note_pending(config: &BrokerConfig) -> io::Result<()> {
+    if config.backup.restore_time_ms.is_none() || config.roles() == Roles::Controller {
+        return Ok(());
+    }
+    file_io::write_file(&OsDisk, &config.data_dir().join(PENDING_FILE), b"This node was started to restore a backup.\n")
+}
+
 /// Returns when no restore keeps the broker from serving clients.
 pub(super) async fn finish(broker: &Broker, health: &Health) -> Result<(), BrokerError> {
-    match broker.backup() {
-        _ if broker.config().roles() == Roles::Controller => Ok(()),
-        Some(backup) => {
-            Box::pin(backup.restore_cluster(&|reason| health.set_blocked_on(reason))).await.map_err(BrokerError::Config)
-        }
-        None if broker.image().backup().is_some_and(|backup| backup.restore.is_some()) => {
-            Err(BrokerError::Config("the cluster is being restored; set ottla.bucket on this node too".to_owned()))
-        }
-        None => prepare_to_run_without_bucket(broker.cluster())
-            .await
-            .map_err(|error| BrokerError::QuorumFailed(error.message)),
+    if broker.config().roles() == Roles::Controller {
+        return Ok(());
     }
+    if let Some(backup) = broker.backup() {
+        let pending_file = broker.config().data_dir().join(PENDING_FILE);
+        let (is_pending, report) = (pending_file.exists(), |reason| health.set_blocked_on(reason));
+        Box::pin(backup.restore_cluster(is_pending, &report)).await.map_err(BrokerError::Config)?;
+        if is_pending {
+            blocking(|| file_io::remove_if_exists(&OsDisk, &pending_file))?;
+        }
+    } else if broker.image().backup().is_some_and(|backup| backup.restore.is_some()) {
+        let message = "the cluster is being restored; set ottla.bucket or ottla.restore.bucket on this node too";
+        return Err(BrokerError::Config(message.to_owned()));
+    }
+    if broker.config().backup.bucket.is_some() {
+        return Ok(());
+    }
+    prepare_to_run_without_bucket(broker.cluster()).await.map_err(|error| BrokerError::QuorumFailed(error.message))
 }

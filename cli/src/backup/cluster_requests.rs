@@ -5,20 +5,23 @@ use std::time::{Duration, Instant};
 
 use archive::format_time;
 use clap::Args;
+use client::health::backup_summary::{INCOMPLETE_POINT, PARTIAL_POINT};
 use client::{ClientError, Cluster, Connection};
 use protocol::ErrorCode;
 use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
 use tokio::time::sleep;
 
 use super::progress::Progress;
+use crate::admin::configs::topic_overrides;
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_line;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const HOLD_KEY: &str = "ottla.retention.hold.until";
 
 #[derive(Debug, Args)]
 pub(crate) struct NowArgs {
-    /// Upload all logs again, except those of tiered topics, for example after objects were lost
+    /// Upload all logs again, for example after objects were lost; of tiered topics, only what the bucket lacks
     #[arg(long)]
     full: bool,
     #[command(flatten)]
@@ -61,7 +64,8 @@ pub(crate) async fn status(connection: &Connection) -> Result<Option<BackupRespo
 
 pub(super) async fn enabled_status(cluster: &Cluster) -> Result<BackupResponse, Failure> {
     let status = status(&*cluster.any().await?).await?.filter(|status| !status.bucket.is_empty());
-    status.ok_or_else(|| Failure::Input("the cluster has no backup\n  set ottla.bucket on all nodes".to_owned()))
+    let message = "the cluster has no backup\n  set ottla.bucket to an unused prefix on all nodes";
+    status.ok_or_else(|| Failure::Input(message.to_owned()))
 }
 
 async fn send(connection: &Connection, request: &BackupRequest) -> Result<BackupResponse, ClientError> {
@@ -80,9 +84,18 @@ pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
         progress: Progress::new("uploaded"),
         bytes: &|status| status.uploaded_bytes - before.uploaded_bytes,
         is_blocking: |problem| problem.blocks_restore_points,
-        is_done: &|status| status.point_started_ms > before.now_ms,
+        // The point before may be from a time when the clock was ahead.
+        is_done: &|status| {
+            status.point_started_ms > before.now_ms && status.point_started_ms != before.point_started_ms
+        },
     };
     let after = wait.run(cluster, &args.wait).await?;
+    // That answer may have collected the problems just before the point was completed.
+    let problems = enabled_status(cluster).await?.problems;
+    let is_lacking = |problem: &&BackupProblem| [INCOMPLETE_POINT, PARTIAL_POINT].contains(&problem.summary.as_str());
+    if let Some(BackupProblem { summary, detail, .. }) = problems.iter().find(is_lacking) {
+        return Err(Failure::Input(format!("{summary}\n  {detail}")));
+    }
     eprintln!("created a restore point in generation {}", after.generation);
     print_line(&format_time(after.point_completed_ms))
 }
@@ -118,6 +131,15 @@ pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) ->
     // Deleting the topic also ends its restore.
     cluster.topic(name).await?;
     eprintln!("restored topic {name}");
+    // A user who may not read the topic's settings still has the broker's log.
+    let overrides = topic_overrides(cluster, name).await.unwrap_or_default();
+    let is_future = |time: &&String| archive::parse_time(time).is_ok_and(|time_ms| time_ms > before.now_ms);
+    if let Some(until) = overrides.get(HOLD_KEY).and_then(Option::as_ref).filter(is_future) {
+        eprintln!(
+            "it has records that are past their retention, or soon will be; {HOLD_KEY} keeps them until {until}\n  to keep \
+             them longer, run `ottla config set --topic {name} retention.ms=-1`"
+        );
+    }
     Ok(())
 }
 

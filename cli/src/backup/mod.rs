@@ -2,11 +2,15 @@
 //! that they also work when the cluster is lost.
 
 mod cluster_requests;
+mod delete;
 mod generations;
 mod progress;
 mod verify;
 
-use archive::{Archive, ArchiveError};
+use std::fs::File;
+use std::path::PathBuf;
+
+use archive::{Archive, ArchiveError, KeyRing};
 use bucket::Bucket;
 use clap::{Args, Subcommand};
 use client::Target;
@@ -16,9 +20,10 @@ use crate::error::{Failure, Outcome};
 use crate::terminal_output::OutputArgs;
 pub(crate) use cluster_requests::status;
 use cluster_requests::{NowArgs, RestoreTopicArgs};
-use generations::DeleteArgs;
+use delete::DeleteArgs;
 
 const BUCKET_VARIABLE: &str = "OTTLA_BUCKET";
+const KEY_FILE_VARIABLE: &str = "OTTLA_BUCKET_ENCRYPTION_KEY_FILE";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
@@ -49,7 +54,8 @@ pub(crate) enum BackupCommand {
     RestoreTopic(RestoreTopicArgs),
     /// Delete the generation of a finished drill, or of a cluster that no longer exists
     ///
-    /// Objects that a restored cluster still reads from tiered storage are kept until they expire.
+    /// The generation of a running cluster is refused. Objects that a restored cluster still reads from tiered storage are
+    /// kept until they expire.
     Delete {
         #[command(flatten)]
         args: DeleteArgs,
@@ -64,6 +70,9 @@ pub(crate) struct BucketArgs {
     /// ottla.bucket]
     #[arg(long, value_name = "URL")]
     bucket: Option<String>,
+    /// The keys of an encrypted backup [default: $OTTLA_BUCKET_ENCRYPTION_KEY_FILE]
+    #[arg(long, value_name = "FILE")]
+    encryption_key_file: Option<PathBuf>,
 }
 
 impl BucketArgs {
@@ -80,7 +89,18 @@ impl BucketArgs {
                 (status.bucket, Some(status.generation).filter(|name| !name.is_empty()))
             }
         };
-        Ok((Archive::new(Bucket::open(&url).map_err(ArchiveError::from)?, 0), generation))
+        Ok((Archive::new(Bucket::open(&url).map_err(ArchiveError::from)?, self.keys()?, 0), generation))
+    }
+
+    fn keys(&self) -> Result<KeyRing, Failure> {
+        let from_environment =
+            || std::env::var_os(KEY_FILE_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from);
+        let Some(path) = self.encryption_key_file.clone().or_else(from_environment) else {
+            return Ok(KeyRing::default());
+        };
+        // The path is left out, because a user may have given the key itself.
+        let keys = File::open(path).map_err(|error| error.to_string()).and_then(KeyRing::read);
+        keys.map_err(|error| Failure::Input(format!("cannot use the encryption key file: {error}")))
     }
 }
 
@@ -116,7 +136,7 @@ pub(crate) async fn run(target: &Target, command: &BackupCommand) -> Outcome {
         BackupCommand::Delete { args, bucket } => {
             let (archive, own) = bucket.open(target).await?;
             let own = if own.is_some() { own } else { running_generation(target).await };
-            generations::delete(&archive, args, own.as_deref()).await
+            delete::run(&archive, args, own.as_deref()).await
         }
     }
 }

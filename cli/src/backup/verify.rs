@@ -1,6 +1,8 @@
 //! `ottla backup verify`: reads everything that a restore point refers to.
 
-use archive::{Archive, BlockStream, PointKey, format_time};
+use std::collections::BTreeSet;
+
+use archive::{Archive, BlockStream, Coverage, PointKey, format_time};
 use client::health::size;
 use protocol::records::batches;
 
@@ -9,15 +11,19 @@ use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_line;
 
 /// Small, because the command may run in a broker's container.
-const READ_AHEAD_BYTES: usize = 6 << 20;
+const READ_AHEAD_BYTES: usize = 4 << 20;
 
 pub(super) async fn run(archive: &Archive, key: &PointKey) -> Outcome {
+    let archive = &archive.reading_ahead(READ_AHEAD_BYTES);
     let point = archive.point(&key.to_string()).await?;
     let names = archive.topic_names(&point).await?;
     let mut progress = Progress::new(format!("of about {} verified", size(point.size_bytes)));
-    let (mut bytes, mut records, mut is_damaged) = (0, 0, false);
+    let (mut bytes, mut records, mut is_damaged, mut excluded) = (0, 0, false, BTreeSet::new());
     for partition in archive.partitions(&point).await? {
         let Some(topic) = names.get(&partition.partition.topic_id) else { continue };
+        if partition.coverage == Coverage::Excluded && excluded.insert(topic) {
+            eprintln!("topic {topic} is excluded from the backup");
+        }
         let mut blocks = BlockStream::new(archive, &partition, partition.start_offset, READ_AHEAD_BYTES);
         while let Some((offsets, block)) = blocks.next().await {
             let problem = match block {
@@ -42,6 +48,16 @@ pub(super) async fn run(archive: &Archive, key: &PointKey) -> Outcome {
         return Err(Failure::Input(format!(
             "{name} is damaged\n  put the objects back, or run `ottla backup now --full` to upload the local logs again"
         )));
+    } else if let Some(lacks) = &point.lacks {
+        return Err(Failure::Input(format!(
+            "{name} lacks the newest records of {lacks}, which were unavailable\n  `ottla backup list --points` shows the \
+             complete ones"
+        )));
+    }
+    let keys = archive.used_keys();
+    if keys.iter().any(Option::is_some) {
+        let names: Vec<_> = keys.iter().map(|key| key.map_or("none".to_owned(), |id| id.to_string())).collect();
+        eprintln!("encryption keys in use: {}", names.join(", "));
     }
     let count = |count: i64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let (topics, records) = (count(names.len() as i64, "topic"), count(records, "record"));

@@ -9,6 +9,17 @@ const CHECK: &str = "backup";
 /// A restore point is overdue when it is this much older than two intervals.
 const GRACE_MS: i64 = 60_000;
 
+/// The summaries of the problems that clients tell apart.
+pub mod summary {
+    pub const INCOMPLETE_POINT: &str = "the newest restore point is incomplete";
+    pub const PARTIAL_POINT: &str = "the newest restore point lacks unavailable partitions";
+    pub const BRANCHED_HISTORY: &str = "ottla.restore=latest would not restore this cluster";
+    pub const STALE_GENERATION: &str = "an old generation keeps records beyond the backup's retention";
+    pub const RETENTION_HOLD: &str = "restored records are past their retention, and will expire when their hold ends";
+    /// The problems with which the backup still works.
+    pub const WARNINGS: [&str; 3] = [BRANCHED_HISTORY, STALE_GENERATION, RETENTION_HOLD];
+}
+
 /// Returns no findings for a cluster that does not use a bucket.
 #[must_use]
 pub fn backup(status: &BackupResponse) -> Vec<Finding> {
@@ -24,11 +35,11 @@ pub fn backup(status: &BackupResponse) -> Vec<Finding> {
         });
     }
     for problem in &status.problems {
-        findings.push(Finding::fail(
-            CHECK,
-            format!("broker {}: {}", problem.broker_id, problem.summary),
-            &problem.detail,
-        ));
+        let description = format!("broker {}: {}", problem.broker_id, problem.summary);
+        findings.push(match summary::WARNINGS.contains(&problem.summary.as_str()) {
+            true => Finding::warn(CHECK, description, &problem.detail),
+            false => Finding::fail(CHECK, description, &problem.detail),
+        });
     }
     if !status.restoring_topics.is_empty() {
         let description =

@@ -14,7 +14,7 @@ mod quorum;
 
 use serde::Serialize;
 
-pub use backup::backup;
+pub use backup::{backup, summary as backup_summary};
 pub use certificate::{certificate, describe_certificate};
 pub use clock::{CLOCK_PROBLEM_KEY, CLOCK_REMEDY, clock};
 pub use disk::{log_dir, size};

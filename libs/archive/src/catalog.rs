@@ -1,62 +1,74 @@
-//! The generations and restore points in a bucket, and the choice of one to restore.
+//! The generations and restore points in a bucket, and how the generations descend from each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bucket::ObjectInfo;
 use serde::{Deserialize, Serialize};
 
+use crate::block::ObjectWriter;
 use crate::error::ArchiveError;
 use crate::keys::{PointKey, generation_key, generation_time_ms};
 use crate::store::Archive;
-use crate::time::format_time;
 
 /// The description of a generation, which is written before its other objects.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Generation {
     pub cluster_id: String,
-    /// The generations whose slices this one may use.
+    /// The generations whose slices this one may use, oldest first.
     pub ancestors: Vec<String>,
+    /// `None` if an early release started the generation.
+    #[serde(default)]
+    pub origin: Option<Origin>,
+}
+
+/// Where a generation left the history of its ancestors.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// For each ancestor, the number of its last restore point in this generation's history, if that is known.
+    pub branch_points: BTreeMap<String, u64>,
+    /// The settings that restored the cluster, as [`crate::restore_settings`] formats them.
+    pub restore_settings: Option<String>,
+}
+
+impl Generation {
+    /// Describes a generation that continues this one, whose name is `name`, after the restore point `number`.
+    #[must_use]
+    pub fn successor(&self, name: &str, number: u64, restore_settings: Option<String>) -> Generation {
+        let mut branch_points = self.origin.clone().unwrap_or_default().branch_points;
+        branch_points.insert(name.to_owned(), number);
+        Generation {
+            cluster_id: self.cluster_id.clone(),
+            ancestors: self.ancestors.iter().cloned().chain([name.to_owned()]).collect(),
+            origin: Some(Origin { branch_points, restore_settings }),
+        }
+    }
+
+    pub fn descends_from(&self, ancestor: &str) -> bool {
+        self.ancestors.iter().any(|name| name == ancestor)
+    }
+
+    pub(crate) fn branch_point(&self, ancestor: &str) -> Option<u64> {
+        self.origin.as_ref()?.branch_points.get(ancestor).copied()
+    }
 }
 
 /// A listing of a bucket.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    /// The restore points of each generation. Generations and points are both ordered oldest first.
+    /// The restore points of each generation, in the order in which they were taken. A wrong clock does not affect it.
     pub generations: BTreeMap<String, Vec<PointKey>>,
+    /// The descriptions of the same generations.
+    pub descriptions: BTreeMap<String, Generation>,
 }
 
 impl Archive {
+    /// Descriptions are not encrypted, so that the choice of a generation needs no key.
     pub async fn put_generation(&self, name: &str, generation: &Generation) -> Result<(), ArchiveError> {
-        self.put_small(generation_key(name), generation).await
+        self.put_small(ObjectWriter::new(generation_key(name), None), generation).await
     }
 
     pub async fn generation(&self, name: &str) -> Result<Generation, ArchiveError> {
         self.get_small(&generation_key(name)).await
-    }
-
-    /// Returns the ancestors of a generation, oldest first. If its description is damaged, a restore point supplies them.
-    pub(crate) async fn ancestors(&self, catalog: &Catalog, generation: &str) -> Result<Vec<String>, ArchiveError> {
-        match (self.generation(generation).await, catalog.points(generation).last()) {
-            (Err(error), Some(newest)) if error.is_damage() => Ok(self.point(&newest.to_string()).await?.ancestors),
-            (Err(error), None) if error.is_damage() => Ok(Vec::new()),
-            (description, _) => Ok(description?.ancestors),
-        }
-    }
-
-    /// Returns the newest restore point of a generation that does not descend from the same first one as `generation`.
-    pub async fn find_unrelated<'a>(
-        &self,
-        catalog: &'a Catalog,
-        generation: &str,
-    ) -> Result<Option<&'a PointKey>, ArchiveError> {
-        let first_of = async |name: &str| {
-            Ok::<_, ArchiveError>(self.ancestors(catalog, name).await?.into_iter().next().unwrap_or(name.to_owned()))
-        };
-        for (name, points) in &catalog.generations {
-            if name != generation && !points.is_empty() && first_of(name).await? != first_of(generation).await? {
-                return Ok(points.last());
-            }
-        }
-        Ok(None)
     }
 
     /// Removes the description of a generation that has no other objects.
@@ -64,22 +76,56 @@ impl Archive {
         Ok(self.bucket().delete(vec![generation_key(name)]).await?)
     }
 
-    /// Lists the generations and their restore points. Keys that Ottla did not write are ignored.
-    pub async fn catalog(&self) -> Result<Catalog, ArchiveError> {
-        let mut generations = BTreeMap::<String, Vec<PointKey>>::new();
-        let mut add = |object: bucket::ObjectInfo| {
-            if let Some(point) = PointKey::parse(&object.key) {
-                generations.entry(point.generation.clone()).or_default().push(point);
-            } else if let Some(name) = object.key.strip_prefix("generations/")
-                && generation_time_ms(name).is_some()
-            {
-                generations.entry(name.to_owned()).or_default();
-            }
+    /// Lists the generations that have a description.
+    pub async fn generation_names(&self) -> Result<Vec<String>, ArchiveError> {
+        let mut names = Vec::new();
+        let mut add = |object: ObjectInfo| {
+            let name = object.key.strip_prefix("generations/").filter(|name| generation_time_ms(name).is_some());
+            names.extend(name.map(str::to_owned));
         };
         self.bucket().list("generations", &mut add).await?;
-        self.bucket().list("points", &mut add).await?;
-        generations.values_mut().for_each(|points| points.sort());
-        Ok(Catalog { generations })
+        Ok(names)
+    }
+
+    /// Lists the restore points of one generation, oldest first.
+    pub async fn points(&self, generation: &str) -> Result<Vec<PointKey>, ArchiveError> {
+        self.points_below(&format!("points/{generation}")).await
+    }
+
+    /// Lists the generations and their restore points. Keys that Ottla did not write are ignored.
+    pub async fn catalog(&self) -> Result<Catalog, ArchiveError> {
+        let mut catalog = Catalog::default();
+        catalog.generations.extend(self.generation_names().await?.into_iter().map(|name| (name, Vec::new())));
+        for point in self.points_below("points").await? {
+            catalog.generations.entry(point.generation.clone()).or_default().push(point);
+        }
+        for (name, points) in &catalog.generations {
+            catalog.descriptions.insert(name.clone(), self.description(name, points).await?);
+        }
+        Ok(catalog)
+    }
+
+    async fn points_below(&self, directory: &str) -> Result<Vec<PointKey>, ArchiveError> {
+        let mut points = Vec::new();
+        self.bucket().list(directory, &mut |object| points.extend(PointKey::parse(&object.key))).await?;
+        points.sort();
+        Ok(points)
+    }
+
+    /// If the description is damaged, a restore point supplies it.
+    async fn description(&self, name: &str, points: &[PointKey]) -> Result<Generation, ArchiveError> {
+        match self.generation(name).await {
+            Err(error) if error.is_damage() => {}
+            description => return description,
+        }
+        for key in points.iter().rev() {
+            match self.point(&key.to_string()).await {
+                Ok(point) => return Ok(point.generation()),
+                Err(error) if !error.is_damage() => return Err(error),
+                Err(_) => {}
+            }
+        }
+        Ok(Generation::default())
     }
 }
 
@@ -94,42 +140,34 @@ impl Catalog {
         self.generations.values().filter_map(|points| points.last()).max_by_key(|point| point.time_ms)
     }
 
+    /// The ancestors of a generation, oldest first.
+    pub fn ancestors(&self, generation: &str) -> &[String] {
+        self.descriptions.get(generation).map_or(&[], |description| &description.ancestors)
+    }
+
+    /// The generations that were restored or forked from `ancestor`, directly or not.
+    pub(crate) fn descendants(&self, ancestor: &str) -> impl Iterator<Item = (&String, &Generation)> {
+        self.descriptions.iter().filter(move |(_, description)| description.descends_from(ancestor))
+    }
+
+    /// The restore point of `ancestor` at which `descendant` left it, if that is known and has not expired.
+    pub(crate) fn branch_point(&self, ancestor: &str, descendant: &Generation) -> Option<&PointKey> {
+        let number = descendant.branch_point(ancestor)?;
+        self.points(ancestor).iter().rfind(|point| point.number <= number)
+    }
+
+    /// Returns the newest restore point of a generation that is not `own`, one of its ancestors, or related to those.
+    pub fn find_unrelated(&self, own: &str) -> Option<&PointKey> {
+        let lineage = |name| self.ancestors(name).iter().map(String::as_str).chain([name]);
+        let is_related = |name| lineage(name).any(|ancestor| lineage(own).any(|other| other == ancestor));
+        let unrelated = self.generations.iter().filter(|(name, _)| !is_related(name.as_str()));
+        unrelated.filter_map(|(_, points)| points.last()).next()
+    }
+
     /// Whether a generation has restore points that a cluster with `last_point_number` cannot have written, because its
     /// data directories were rolled back or copied.
     pub fn has_other_writer(&self, generation: &str, last_point_number: u64) -> bool {
         let mut numbers = BTreeSet::new();
         self.points(generation).iter().any(|point| point.number > last_point_number || !numbers.insert(point.number))
-    }
-
-    /// Returns the newest restore point at or before `time_ms`.
-    ///
-    /// # Errors
-    /// If there is none. Without `generation`, also if that point's cluster ran beside an older one: it may be a drill
-    /// or a successor, and a wrong guess would silently restore the wrong data.
-    pub fn select(&self, time_ms: i64, generation: Option<&str>) -> Result<&PointKey, ArchiveError> {
-        let candidates = || self.generations.iter().filter(|(name, _)| generation.is_none_or(|wanted| wanted == *name));
-        let newest = candidates().filter_map(|(_, points)| points.iter().rfind(|point| point.time_ms <= time_ms));
-        let Some(selected) = newest.max_by_key(|point| point.time_ms) else {
-            let oldest_ms = candidates().filter_map(|(_, points)| Some(points.first()?.time_ms)).min();
-            return Err(ArchiveError::NoPoint(match (oldest_ms, generation) {
-                (Some(oldest_ms), _) => format!(
-                    "there is no restore point at or before {}; the oldest is from {}",
-                    format_time(time_ms),
-                    format_time(oldest_ms)
-                ),
-                (None, Some(name)) => format!("generation {name} has no restore points; see `ottla backup list`"),
-                (None, None) => "there are no restore points; check the bucket's name and prefix".to_owned(),
-            }));
-        };
-        let created_ms = generation_time_ms(&selected.generation).unwrap_or(0);
-        let older = candidates().filter(|(name, _)| **name < selected.generation);
-        match older.filter_map(|(_, points)| points.last()).find(|point| point.time_ms > created_ms) {
-            None => Ok(selected),
-            Some(other) => Err(ArchiveError::NoPoint(format!(
-                "generation {} and the later {} were written at the same time, for example during a drill; choose one \
-                 with ottla.restore.generation or --generation",
-                other.generation, selected.generation
-            ))),
-        }
     }
 }

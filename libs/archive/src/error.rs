@@ -2,6 +2,8 @@
 
 use bucket::BucketError;
 
+use crate::encryption::KeyId;
+
 /// A failure, with its remedy where there is one.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ArchiveError {
@@ -17,6 +19,12 @@ pub enum ArchiveError {
     /// A later release wrote the object.
     #[error("object {key} has format {version}, which this release cannot read; use the release that wrote it")]
     NewerFormat { key: String, version: u16 },
+    /// The key file lacks the key of an object.
+    #[error(
+        "object {key} is encrypted with key {id}, which is not available; add that key to the file in \
+         ottla.bucket.encryption.key.file, or in --encryption-key-file for `ottla backup`"
+    )]
+    UnknownKey { key: String, id: KeyId },
     /// No restore point matches, or the choice is ambiguous.
     #[error("{0}")]
     NoPoint(String),

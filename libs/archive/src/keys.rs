@@ -2,10 +2,10 @@
 //!
 //! | Key | Content |
 //! |---|---|
-//! | `generations/GENERATION` | The cluster ID and the generation's ancestors |
-//! | `points/GENERATION/NUMBER-TIME` | A restore point |
+//! | `generations/GENERATION` | The cluster ID and the generation's ancestors; never encrypted |
+//! | `points/GENERATION/NUMBER-TIME` | A restore point, followed by `-partial` if it lacks partitions |
 //! | `shared/GENERATION/NUMBER-RANDOM` | Tails, or the metadata and partition table of a point |
-//! | `slices/GENERATION/TOPIC_ID/PARTITION/REVISION-START-END-NUMBER-RANDOM` | A slice |
+//! | `slices/GENERATION/TOPIC_ID/PARTITION/REVISION-START-END-NUMBER-RANDOM` | A slice, or only a manifest if `START` is `END` |
 //!
 //! `NUMBER` is that of the last restore point that had begun. A key is never reused for other content, and it says
 //! enough to decide whether the object is still needed without reading it.
@@ -18,11 +18,36 @@ use protocol::Uuid;
 use state::cluster::PartitionId;
 
 const GENERATION_TIME_FORMAT: &str = "%Y%m%dT%H%M%S%3fZ";
+/// How many attempts after its last restore point a continued generation is still recognized.
+const FAILED_ATTEMPTS_MAX: u64 = 100;
+/// Earlier releases ignore a key with this suffix, and so never restore such a point.
+const PARTIAL_SUFFIX: &str = "-partial";
 
 /// Names a new generation. Names sort by creation time.
 pub fn generation_name(now_ms: i64, random: Uuid) -> String {
+    name_with_suffix(now_ms, u128::from_be_bytes(random.0) as u32)
+}
+
+/// Names the generation of a cluster that has left the bucket of `previous` after the point `number`. If the cluster
+/// returns to that bucket, only this name tells it from one that was restored from an earlier point.
+pub fn continued_generation_name(now_ms: i64, previous: &str, number: u64) -> String {
+    name_with_suffix(now_ms, continuation_suffix(previous, number))
+}
+
+/// Whether `name` is that of a generation that has continued `point`.
+pub fn is_continuation(name: &str, point: &PointKey) -> bool {
+    let suffix = name.split_once('-').and_then(|(_, suffix)| u32::from_str_radix(suffix, 16).ok());
+    let mut numbers = point.number..point.number.saturating_add(FAILED_ATTEMPTS_MAX);
+    numbers.any(|number| Some(continuation_suffix(&point.generation, number)) == suffix)
+}
+
+fn continuation_suffix(previous: &str, number: u64) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(previous.as_bytes()), &number.to_be_bytes())
+}
+
+fn name_with_suffix(now_ms: i64, suffix: u32) -> String {
     let time = DateTime::from_timestamp_millis(now_ms).unwrap_or_default();
-    format!("{}-{:08x}", time.format(GENERATION_TIME_FORMAT), u128::from_be_bytes(random.0) as u32)
+    format!("{}-{suffix:08x}", time.format(GENERATION_TIME_FORMAT))
 }
 
 /// Returns when a generation was created, or `None` if `name` is not that of a generation.
@@ -51,23 +76,28 @@ pub struct PointKey {
     pub number: u64,
     /// When the point was completed.
     pub time_ms: i64,
+    /// Whether the point lacks the newest records of some partitions.
+    pub is_partial: bool,
 }
 
 impl PointKey {
     pub(crate) fn parse(key: &str) -> Option<PointKey> {
         let (generation, name) = key.strip_prefix("points/")?.split_once('/')?;
+        let (name, is_partial) = name.strip_suffix(PARTIAL_SUFFIX).map_or((name, false), |name| (name, true));
         let (number, time_ms) = name.split_once('-').filter(|_| generation_time_ms(generation).is_some())?;
         Some(PointKey {
             generation: generation.to_owned(),
             number: number.parse().ok()?,
             time_ms: time_ms.parse().ok()?,
+            is_partial,
         })
     }
 }
 
 impl fmt::Display for PointKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "points/{}/{:010}-{}", self.generation, self.number, self.time_ms)
+        let suffix = if self.is_partial { PARTIAL_SUFFIX } else { "" };
+        write!(f, "points/{}/{:010}-{}{suffix}", self.generation, self.number, self.time_ms)
     }
 }
 
@@ -84,7 +114,7 @@ pub struct SliceKey<'a> {
 }
 
 impl SliceKey<'_> {
-    pub(crate) fn parse(key: &str) -> Option<SliceKey<'_>> {
+    pub fn parse(key: &str) -> Option<SliceKey<'_>> {
         let mut path = key.strip_prefix("slices/")?.splitn(4, '/');
         let (generation, topic_id, partition) = (path.next()?, path.next()?.parse().ok()?, path.next()?.parse().ok()?);
         let mut name = path.next()?.splitn(5, '-');
@@ -97,12 +127,16 @@ impl SliceKey<'_> {
             random: name.next()?.parse().ok()?,
         })
     }
+
+    /// The directory of the partition's slices in the same generation.
+    pub(crate) fn directory(&self) -> String {
+        format!("slices/{}/{}/{}", self.generation, self.partition.topic_id, self.partition.partition)
+    }
 }
 
 impl fmt::Display for SliceKey<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SliceKey { generation, partition, revision, offsets: Range { start, end }, point_number, random } = self;
-        write!(f, "slices/{generation}/{}/{}/", partition.topic_id, partition.partition)?;
-        write!(f, "{revision}-{start}-{end}-{point_number}-{random}")
+        let SliceKey { revision, offsets: Range { start, end }, point_number, random, .. } = self;
+        write!(f, "{}/{revision}-{start}-{end}-{point_number}-{random}", self.directory())
     }
 }

@@ -10,7 +10,8 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use state::cluster::{BlockRef, PartitionBackup};
 
-use crate::block::{Document, ObjectWriter};
+use crate::block::{Document, ObjectWriter, end_position};
+use crate::encryption::KeyId;
 use crate::record_block::NewBlock;
 
 /// How many entries of one level are replaced with one of the next.
@@ -31,6 +32,12 @@ pub struct Extent {
     /// 0 if the block holds records; otherwise it holds a manifest.
     pub level: u8,
     pub block: BlockRef,
+    /// The size of the block's object. It is unknown to the manifest in that object, and to earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_bytes: Option<u64>,
+    /// The key that encrypts a block of records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption_key: Option<KeyId>,
 }
 
 impl Extent {
@@ -38,6 +45,12 @@ impl Extent {
     pub fn clamp(&self, offsets: &Range<i64>) -> Option<Extent> {
         let offsets = self.offsets.start.max(offsets.start)..self.offsets.end.min(offsets.end);
         (!offsets.is_empty()).then(|| Extent { offsets, ..self.clone() })
+    }
+
+    /// Whether the block's object can have this size. `None` stands for a missing object.
+    pub(crate) fn fits(&self, size_bytes: Option<u64>) -> bool {
+        size_bytes
+            .is_some_and(|size| self.object_bytes.map_or(size >= end_position(&self.block), |known| size == known))
     }
 
     /// Returns the entry that covers all of `backup`, with timestamps that rule nothing out.
@@ -49,40 +62,65 @@ impl Extent {
             newest_ms: i64::MAX,
             level: UNREADABLE_LEVEL,
             block: backup.manifest.clone()?,
+            object_bytes: None,
+            encryption_key: None,
         })
     }
 }
 
-/// Consecutive extents, with descending levels.
+/// Consecutive extents. Their levels descend, except around records that were uploaded again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub extents: Vec<Extent>,
 }
 
 impl Manifest {
-    /// Stands in for the damaged manifest of `backup`, so that uploads can continue. The old records become readable
-    /// again if the object is repaired, and otherwise expire as if they were written at `now_ms`.
+    /// Stands in for the damaged manifest of `backup`, so that uploads can continue. The records of the damaged object
+    /// become readable again if it is put back, and otherwise expire as if they were written at `now_ms`.
     pub fn replacing_damaged(backup: &PartitionBackup, now_ms: i64) -> Manifest {
         let root = Extent::root(backup).map(|root| Extent { max_timestamp: now_ms, newest_ms: now_ms, ..root });
         Manifest { extents: root.into_iter().collect() }
     }
 
-    /// Builds the slice `key` from the blocks that follow `backup`, whose manifest this must be. Updates both to include
-    /// the slice.
+    /// Returns the extents within `offsets`. `stored` is where this manifest is.
+    pub(crate) fn within(&self, stored: &BlockRef, offsets: &Range<i64>) -> Vec<Extent> {
+        let mut part = Manifest { extents: self.extents.iter().filter_map(|extent| extent.clamp(offsets)).collect() };
+        part.note_stored(stored);
+        part.extents
+    }
+
+    /// Records the size of the object that ends with this manifest, at `stored`.
+    pub fn note_stored(&mut self, stored: &BlockRef) {
+        for extent in self.extents.iter_mut().filter(|extent| extent.block.key == stored.key) {
+            extent.object_bytes.get_or_insert(end_position(stored));
+        }
+    }
+
+    /// Replaces the records at the offsets of `extents`, which are consecutive. `stored` is where this manifest is.
+    pub fn replace(&mut self, stored: BlockRef, extents: &[Extent]) {
+        let (Some(first), Some(last)) = (extents.first(), extents.last()) else { return };
+        let later = self.within(&stored, &(last.offsets.end..i64::MAX));
+        self.extents = self.within(&stored, &(i64::MIN..first.offsets.start));
+        self.collapse(stored);
+        self.extents.extend(extents.iter().cloned().chain(later));
+    }
+
+    /// Fills the slice `object` with the blocks that follow `backup`, whose manifest this must be. Updates both to
+    /// include the slice.
     pub fn append_slice(
         &mut self,
         backup: &mut PartitionBackup,
-        key: String,
+        mut object: ObjectWriter,
         blocks: Vec<NewBlock>,
         now_ms: i64,
     ) -> ObjectWriter {
-        let live = backup.start_offset..backup.end_offset;
-        self.extents = self.extents.iter().filter_map(|extent| extent.clamp(&live)).collect();
         match backup.manifest.take() {
-            Some(previous) => self.collapse(previous),
-            None => backup.revision_time_ms = now_ms,
+            Some(previous) => {
+                self.extents = self.within(&previous, &(backup.start_offset..backup.end_offset));
+                self.collapse(previous);
+            }
+            None => (self.extents, backup.revision_time_ms) = (Vec::new(), now_ms),
         }
-        let mut object = ObjectWriter::new(key);
         for block in blocks {
             let extent = block.write(&mut object, backup.end_position, now_ms);
             (backup.end_offset, backup.end_position) = (extent.offsets.end, extent.positions.end);
@@ -109,6 +147,7 @@ impl Manifest {
             newest_ms: first.newest_ms.max(next.newest_ms),
             ..first
         });
-        self.extents.extend(merged.map(|merged| Extent { level, block: stored, ..merged }));
+        let pointer = |merged| Extent { level, block: stored, object_bytes: None, encryption_key: None, ..merged };
+        self.extents.extend(merged.map(pointer));
     }
 }

@@ -34,7 +34,8 @@ impl ExtentCursor {
     /// Returns the next extent of records that `matches`. Manifests that do not match are skipped without being read.
     ///
     /// # Errors
-    /// If a manifest cannot be read. The cursor then continues after that manifest's offsets.
+    /// If a manifest cannot be downloaded. The cursor then continues after that manifest's offsets. A damaged manifest is
+    /// no error here: only the extents of its own object are then unreadable.
     pub async fn find(&mut self, mut matches: impl FnMut(&Extent) -> bool) -> Result<Option<Extent>, ArchiveError> {
         while let Some((extent, depth)) = self.stack.pop() {
             if !matches(&extent) {
@@ -44,9 +45,8 @@ impl ExtentCursor {
             } else if depth == DEPTH_MAX {
                 return Err(ArchiveError::corrupt(&extent.block.key, "its manifests are nested too deeply"));
             }
-            let manifest = self.archive.manifest(&extent.block).await?;
-            let children = manifest.extents.iter().rev().filter_map(|child| child.clamp(&extent.offsets));
-            self.stack.extend(children.map(|child| (child, depth + 1)));
+            let children = self.archive.children(&extent).await?;
+            self.stack.extend(children.into_iter().rev().map(|child| (child, depth + 1)));
         }
         Ok(None)
     }

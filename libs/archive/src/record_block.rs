@@ -58,6 +58,8 @@ impl NewBlock {
             newest_ms: if self.max_timestamp < 0 { now_ms } else { self.max_timestamp },
             level: 0,
             block: object.push(self.payload, self.checksum),
+            object_bytes: None,
+            encryption_key: object.encryption_key(),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Typed, verified reads and writes of a bucket's objects.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -12,14 +12,18 @@ use serde::de::DeserializeOwned;
 use state::cluster::{BlockRef, Record};
 
 use crate::block::{self, Document, ObjectWriter};
+use crate::encryption::{KeyId, KeyRing};
 use crate::error::ArchiveError;
 use crate::keys::PointKey;
 use crate::manifest::{Extent, Manifest};
 use crate::point::{PartitionPoint, RestorePoint};
 use crate::record_block::RecordBlock;
+use crate::windows::Windows;
 
 /// The size limit of an object that holds a restore point or a generation's description.
 const SMALL_OBJECT_MAX_BYTES: u64 = 256 << 10;
+/// A slice has 8 MiB, or a single larger batch.
+const COPIED_OBJECT_MAX_BYTES: u64 = u32::MAX as u64;
 
 /// Most recently used first.
 type ManifestCache = VecDeque<(BlockRef, Arc<Manifest>)>;
@@ -28,14 +32,58 @@ type ManifestCache = VecDeque<(BlockRef, Arc<Manifest>)>;
 #[derive(Clone)]
 pub struct Archive {
     bucket: Bucket,
+    /// The backup that the cluster was restored from, if it is elsewhere. It is read for objects that `bucket` lacks.
+    source: Option<Bucket>,
+    keys: Arc<KeyRing>,
+    /// The keys of the blocks that have been read. `None` stands for plaintext.
+    used_keys: Arc<Mutex<BTreeSet<Option<KeyId>>>>,
     manifests: Arc<Mutex<ManifestCache>>,
     cached_manifests_max: usize,
+    windows: Option<Arc<Windows>>,
 }
 
 impl Archive {
     /// A cached manifest takes up to about 30 KB.
-    pub fn new(bucket: Bucket, cached_manifests_max: usize) -> Archive {
-        Archive { bucket, manifests: Arc::default(), cached_manifests_max }
+    pub fn new(bucket: Bucket, keys: KeyRing, cached_manifests_max: usize) -> Archive {
+        let (keys, used_keys, manifests) = (Arc::new(keys), Arc::default(), Arc::default());
+        Archive { bucket, source: None, keys, used_keys, manifests, cached_manifests_max, windows: None }
+    }
+
+    /// Adds a bucket to restore from, which is never written.
+    #[must_use]
+    pub fn with_source(self, source: Bucket) -> Archive {
+        Archive { source: Some(source.into_read_only()), ..self }
+    }
+
+    /// The bucket to restore from, if it is another one.
+    pub fn source(&self) -> Option<Archive> {
+        self.source.clone().map(|bucket| Archive { bucket, source: None, ..self.clone() })
+    }
+
+    /// Returns a handle for reading many partitions in order, which uses `memory_bytes` to save requests.
+    #[must_use]
+    pub fn reading_ahead(&self, memory_bytes: usize) -> Archive {
+        let windows = Some(Arc::new(Windows::new(memory_bytes)));
+        Archive { windows, used_keys: Arc::default(), ..self.clone() }
+    }
+
+    pub fn keys(&self) -> &KeyRing {
+        &self.keys
+    }
+
+    /// The keys of the blocks that this handle and its clones have read. `None` stands for plaintext.
+    pub fn used_keys(&self) -> BTreeSet<Option<KeyId>> {
+        self.used_keys.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Starts an object, which is encrypted if there is a key to write with.
+    pub fn writer(&self, key: String) -> ObjectWriter {
+        ObjectWriter::new(key, self.keys.encryptor())
+    }
+
+    /// The buckets in which objects are looked up, in order.
+    pub fn readable_buckets(&self) -> impl Iterator<Item = &Bucket> {
+        [&self.bucket].into_iter().chain(&self.source)
     }
 
     pub fn bucket(&self) -> &Bucket {
@@ -44,11 +92,12 @@ impl Archive {
 
     /// Uploads an object, unless it is empty.
     pub async fn put(&self, object: ObjectWriter) -> Result<(), ArchiveError> {
-        if object.parts.is_empty() { Ok(()) } else { Ok(self.bucket.put(&object.key, object.parts).await?) }
+        let (key, parts) = (object.key().to_owned(), object.into_parts());
+        if parts.is_empty() { Ok(()) } else { Ok(self.bucket.put(&key, parts).await?) }
     }
 
     pub async fn put_point(&self, key: &PointKey, point: &RestorePoint) -> Result<(), ArchiveError> {
-        self.put_small(key.to_string(), point).await
+        self.put_small(self.writer(key.to_string()), point).await
     }
 
     pub async fn point(&self, key: &str) -> Result<RestorePoint, ArchiveError> {
@@ -76,16 +125,22 @@ impl Archive {
     }
 
     pub async fn manifest(&self, block: &BlockRef) -> Result<Arc<Manifest>, ArchiveError> {
-        let cached = {
-            let cache = self.manifests.lock().unwrap_or_else(PoisonError::into_inner);
-            cache.iter().find(|(cached, _)| cached == block).map(|(_, manifest)| Arc::clone(manifest))
-        };
-        let manifest = match cached {
+        let manifest = match self.cached_manifest(block) {
             Some(manifest) => manifest,
-            None => Arc::new(self.document(block).await?),
+            None => Arc::new(self.download_manifest(block).await?),
         };
         self.cache_manifest(block, Arc::clone(&manifest));
         Ok(manifest)
+    }
+
+    /// Reads a manifest from the bucket, even if it is cached.
+    pub async fn download_manifest(&self, block: &BlockRef) -> Result<Manifest, ArchiveError> {
+        self.document(block).await
+    }
+
+    pub(crate) fn cached_manifest(&self, block: &BlockRef) -> Option<Arc<Manifest>> {
+        let cache = self.manifests.lock().unwrap_or_else(PoisonError::into_inner);
+        cache.iter().find(|(cached, _)| cached == block).map(|(_, manifest)| Arc::clone(manifest))
     }
 
     /// Caches a manifest, which saves its writer from reading it back.
@@ -96,14 +151,30 @@ impl Archive {
         cache.truncate(self.cached_manifests_max);
     }
 
-    pub(crate) async fn put_small(&self, key: String, value: &(impl Serialize + Sync)) -> Result<(), ArchiveError> {
-        let mut object = ObjectWriter::new(key);
+    /// Copies an object from the source to the bucket. Returns its size, or `None` if the source lacks it too.
+    pub async fn copy_from_source(&self, key: &str) -> Result<Option<usize>, ArchiveError> {
+        let Some(source) = &self.source else { return Ok(None) };
+        let content = match source.get(key, 0..COPIED_OBJECT_MAX_BYTES).await {
+            Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
+            content => content?,
+        };
+        let size_bytes = content.len();
+        self.bucket.put(key, vec![content]).await?;
+        Ok(Some(size_bytes))
+    }
+
+    pub(crate) async fn put_small(
+        &self,
+        mut object: ObjectWriter,
+        value: &(impl Serialize + Sync),
+    ) -> Result<(), ArchiveError> {
         object.push_document(&Document::new(value));
         self.put(object).await
     }
 
     pub(crate) async fn get_small<T: DeserializeOwned>(&self, key: &str) -> Result<T, ArchiveError> {
-        block::decode_document(key, &block::verify(key, self.get(key, 0..SMALL_OBJECT_MAX_BYTES).await?, None)?)
+        let bytes = self.get(key, 0..SMALL_OBJECT_MAX_BYTES).await?;
+        block::decode_document(key, &self.open(&block::parse_header(key, 0, &bytes)?.0, bytes)?)
     }
 
     async fn document<T: DeserializeOwned>(&self, block: &BlockRef) -> Result<T, ArchiveError> {
@@ -111,14 +182,27 @@ impl Archive {
     }
 
     async fn payload(&self, block: &BlockRef) -> Result<Bytes, ArchiveError> {
-        let range = block.position..block.position.saturating_add(block.size_bytes.into());
-        block::verify(&block.key, self.get(&block.key, range).await?, Some(block.checksum))
+        let range = block.position..block::end_position(block);
+        let bytes = match &self.windows {
+            Some(windows) => windows.get(self, &block.key, range).await?,
+            None => self.get(&block.key, range).await?,
+        };
+        self.open(block, bytes)
     }
 
-    async fn get(&self, key: &str, range: Range<u64>) -> Result<Bytes, ArchiveError> {
-        self.bucket.get(key, range).await.map_err(|error| match error.kind {
-            ErrorKind::NotFound => ArchiveError::Missing { key: key.to_owned() },
-            _ => error.into(),
-        })
+    fn open(&self, block: &BlockRef, bytes: Bytes) -> Result<Bytes, ArchiveError> {
+        let (key, content) = block::open(block, bytes, &self.keys)?;
+        self.used_keys.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+        Ok(content)
+    }
+
+    pub(crate) async fn get(&self, key: &str, range: Range<u64>) -> Result<Bytes, ArchiveError> {
+        for bucket in self.readable_buckets() {
+            match bucket.get(key, range.clone()).await {
+                Err(error) if error.kind == ErrorKind::NotFound => {}
+                result => return Ok(result?),
+            }
+        }
+        Err(ArchiveError::Missing { key: key.to_owned() })
     }
 }

@@ -7,7 +7,7 @@ use bucket::Bucket;
 use bytes::Bytes;
 use protocol::Uuid;
 use protocol::records::{BatchBuilder, batches};
-use state::cluster::{PartitionBackup, PartitionId, PartitionState, PointTimes, Record};
+use state::cluster::{BlockRef, PartitionBackup, PartitionId, PartitionState, PointTimes, Record};
 
 /// One partition that is backed up. Each record has its own block, and its offset as its timestamp.
 struct Writer {
@@ -21,8 +21,12 @@ struct Writer {
 
 impl Writer {
     fn new() -> Writer {
+        Writer::with_keys(KeyRing::default())
+    }
+
+    fn with_keys(keys: KeyRing) -> Writer {
         Writer {
-            archive: Archive::new(Bucket::in_memory(), 0),
+            archive: Archive::new(Bucket::in_memory(), keys, 0),
             generation: generation_name(0, Uuid::ZERO),
             partition: PartitionId { topic_id: Uuid([1; 16]), partition: 0 },
             backup: PartitionBackup::default(),
@@ -51,29 +55,23 @@ impl Writer {
             point_number: *point_number,
             random: Uuid::ZERO,
         };
-        self.archive.put(self.manifest.append_slice(&mut self.backup, key.to_string(), blocks, 0)).await.unwrap();
+        let object = self.archive.writer(key.to_string());
+        self.archive.put(self.manifest.append_slice(&mut self.backup, object, blocks, 0)).await.unwrap();
     }
 
     fn row(&self) -> PartitionPoint {
-        let PartitionBackup { start_offset, end_offset, .. } = self.backup;
-        let (partition, backup) = (self.partition, self.backup.clone());
-        PartitionPoint {
-            partition,
-            leader_epoch: 0,
-            start_offset,
-            stable_offset: end_offset,
-            end_offset,
-            size_bytes: 0,
-            backup,
-            tail: Vec::new(),
-        }
+        PartitionPoint::of_slices(self.partition, 0, self.backup.clone())
     }
 
     /// Writes a restore point whose time is its number.
-    async fn take_point(&mut self) {
+    async fn take_point(&mut self) -> PointKey {
+        self.take_point_at(self.point_number.cast_signed() + 1, false).await
+    }
+
+    async fn take_point_at(&mut self, time_ms: i64, is_partial: bool) -> PointKey {
         self.point_number += 1;
-        let (number, time_ms) = (self.point_number, self.point_number.cast_signed());
-        let mut object = ObjectWriter::new(shared_key(&self.generation, number, Uuid::ZERO));
+        let number = self.point_number;
+        let mut object = self.archive.writer(shared_key(&self.generation, number, Uuid::ZERO));
         let partitions = vec![PartitionState::new(vec![1], vec![1], 1)];
         let topic =
             Record::Topic { id: self.partition.topic_id, name: "t".into(), partitions, follows_default_factor: false };
@@ -88,12 +86,37 @@ impl Writer {
             size_bytes: 0,
             metadata,
             partitions,
+            origin: None,
+            interval_ms: None,
+            defaults: Default::default(),
+            same_topics_since: None,
+            lacks: None,
         };
+        let key = PointKey { generation: self.generation.clone(), number, time_ms, is_partial };
         self.archive.put(object).await.unwrap();
-        self.archive
-            .put_point(&PointKey { generation: self.generation.clone(), number, time_ms }, &point)
-            .await
-            .unwrap();
+        self.archive.put_point(&key, &point).await.unwrap();
+        key
+    }
+
+    async fn sweep(&self, retention_ms: i64, now_ms: i64) -> Vec<PointKey> {
+        let (archive, expiry) = (&self.archive, Expiry { retention_ms, interval_ms: 1, now_ms });
+        archive.sweep(&archive.catalog().await.unwrap(), &self.generation, expiry).await.unwrap();
+        archive.points(&self.generation).await.unwrap()
+    }
+
+    /// Returns the offsets that cannot be read, and checks that all others can.
+    async fn lost_offsets(&self) -> Vec<i64> {
+        let (row, mut next_offset, mut lost) = (self.row(), self.backup.start_offset, Vec::new());
+        let mut blocks = BlockStream::new(&self.archive, &row, next_offset, 1000);
+        while let Some((offsets, block)) = blocks.next().await {
+            assert_eq!(std::mem::replace(&mut next_offset, offsets.end), offsets.start);
+            match block {
+                Ok(block) => assert_eq!(batches(&block.batches).next().unwrap().unwrap().base_offset(), offsets.start),
+                Err(_) => lost.extend(offsets),
+            }
+        }
+        assert_eq!(next_offset, row.end_offset);
+        lost
     }
 
     async fn check(&self, row: &PartitionPoint) -> Result<(), ArchiveError> {
@@ -136,16 +159,15 @@ async fn sweeps_keep_what_retained_points_need_and_finally_nothing_else() {
                 0 => (writer.partition.topic_id, writer.backup) = (Uuid([step; 16]), PartitionBackup::default()),
                 1 => writer.backup = writer.backup.next_revision(random.i64(0..=end_offset)),
                 2..5 => writer.backup.advance_start(random.i64(start_offset..=end_offset + 1), 0),
-                5..9 => writer.take_point().await,
+                5..9 => drop(writer.take_point().await),
                 9..11 => {
                     let (archive, now_ms) = (&writer.archive, writer.point_number.cast_signed());
-                    archive.sweep(&archive.catalog().await.unwrap(), &writer.generation, 2, now_ms).await.unwrap();
-                    let catalog = archive.catalog().await.unwrap();
-                    assert_eq!(catalog.points(&writer.generation).len() as i64, now_ms.min(3));
-                    for key in catalog.points(&writer.generation) {
+                    let points = writer.sweep(2, now_ms).await;
+                    assert_eq!(points.len() as i64, now_ms.min(3));
+                    for key in &points {
                         let rows = archive.partitions(&archive.point(&key.to_string()).await.unwrap()).await.unwrap();
                         writer.check(&rows[0]).await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-                        assert_eq!(archive.find_missing_slices(key).await.unwrap(), []);
+                        assert_eq!(archive.audit(key).await.unwrap(), Damage::default());
                     }
                     writer.check(&writer.row()).await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
                 }
@@ -154,7 +176,7 @@ async fn sweeps_keep_what_retained_points_need_and_finally_nothing_else() {
         }
         writer.backup.advance_start(writer.backup.end_offset, 0);
         writer.take_point().await;
-        writer.archive.sweep(&writer.archive.catalog().await.unwrap(), &writer.generation, 0, i64::MAX).await.unwrap();
+        writer.sweep(0, i64::MAX).await;
         writer
             .archive
             .bucket()
@@ -177,29 +199,125 @@ async fn a_repeated_upload_does_not_hide_another_missing_slice() {
         let repeated = keys[(missing + 5) % 12].replace(&Uuid::ZERO.to_string(), &Uuid([7; 16]).to_string());
         bucket.put(&repeated, vec!["abandoned".into()]).await.unwrap();
         let point = archive.catalog().await.unwrap().newest().unwrap().clone();
-        assert_eq!(archive.find_missing_slices(&point).await.unwrap(), []);
+        assert_eq!(archive.audit(&point).await.unwrap(), Damage::default());
         bucket.delete(vec![keys[missing].clone()]).await.unwrap();
-        assert_eq!(archive.find_missing_slices(&point).await.unwrap(), [writer.partition], "{missing}");
+        assert_eq!(archive.audit(&point).await.unwrap().partitions, [(writer.partition, 0)], "{missing}");
+    }
+}
+
+#[tokio::test]
+async fn a_lost_or_resized_object_is_noticed_and_costs_only_its_own_records() {
+    let (mut writer, mut keys) = (Writer::new(), Vec::new());
+    for _ in 0..16 {
+        writer.append(12).await;
+        keys.push(writer.backup.manifest.clone().unwrap().key);
+    }
+    assert!(writer.manifest.extents.iter().any(|extent| extent.level > 0));
+    let point = writer.take_point().await;
+    let (archive, bucket) = (&writer.archive, writer.archive.bucket());
+    for (first, key) in (0..).step_by(12).zip(&keys) {
+        let intact = bucket.get(key, 0..1 << 20).await.unwrap();
+        for resized in [vec![intact.slice(..intact.len() - 1)], vec![intact.clone(), "x".into()]] {
+            bucket.put(key, resized).await.unwrap();
+            assert_eq!(archive.audit(&point).await.unwrap().partitions, [(writer.partition, 0)], "{key}");
+            let mut cursor = ExtentCursor::new(archive, &writer.backup, &(first..first + 1));
+            assert!(!archive.is_intact(&cursor.find(|_| true).await.unwrap().unwrap(), false).await.unwrap());
+        }
+        bucket.delete(vec![key.clone()]).await.unwrap();
+        assert_eq!(writer.lost_offsets().await, (first..first + 12).collect::<Vec<_>>());
+        bucket.put(key, vec![intact]).await.unwrap();
+    }
+    bucket.delete([3, 7, 14, 15].map(|index| keys[index].clone()).into()).await.unwrap();
+    assert_eq!(writer.lost_offsets().await, (36..48).chain(84..96).chain(168..192).collect::<Vec<_>>());
+}
+
+#[tokio::test]
+async fn a_clock_that_was_ahead_neither_deletes_the_history_nor_stops_expiry() {
+    let mut writer = Writer::new();
+    for _ in 0..160 {
+        writer.take_point().await;
+    }
+    writer.take_point_at(5000, false).await;
+    assert_eq!(writer.sweep(160, 5000).await.len(), 152, "the jump counts as a sixteenth of the retention");
+    let mut newest = writer.take_point().await;
+    assert_eq!(writer.archive.catalog().await.unwrap().select(LATEST, None).unwrap(), &newest);
+    for _ in 0..200 {
+        newest = writer.take_point().await;
+    }
+    assert_eq!(writer.sweep(160, newest.time_ms).await[0].time_ms, newest.time_ms - 160);
+}
+
+#[tokio::test]
+async fn the_last_complete_point_outlives_partial_ones() {
+    let mut writer = Writer::new();
+    writer.take_point().await;
+    let complete = writer.take_point().await;
+    for time_ms in 3..10 {
+        writer.take_point_at(time_ms, true).await;
+    }
+    assert_eq!(writer.sweep(2, 9).await[0], complete);
+}
+
+const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+
+#[test]
+fn key_files_are_read_as_editors_save_them() {
+    let read = |content: &[u8]| KeyRing::read(content).map(|keys| keys.writing_key());
+    let expected = read(KEY.as_bytes()).unwrap().unwrap();
+    let text = format!("\u{feff}# clé\r\n\r\n  {KEY} \r\n{}\r\n", "A".repeat(44));
+    assert_eq!(read(text.as_bytes()), Ok(Some(expected)));
+    assert_eq!(read(&text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()), Ok(Some(expected)));
+    assert_eq!(read(format!("none\n{KEY}").as_bytes()), Ok(None));
+    for invalid in ["", "none", "hunter2", &KEY[4..], &format!("{KEY}\nhunter2"), &"A".repeat(70_000)] {
+        assert!(read(invalid.as_bytes()).is_err_and(|error| error.contains("openssl") && !error.contains("hunter2")));
+    }
+}
+
+#[tokio::test]
+async fn an_encrypted_block_is_valid_only_unchanged_and_in_its_place() {
+    let mut writer = Writer::with_keys(KeyRing::read(KEY.as_bytes()).unwrap());
+    writer.append(1).await;
+    let (archive, extent) = (&writer.archive, &writer.manifest.extents[0]);
+    let intact = archive.bucket().get(&extent.block.key, 0..extent.block.size_bytes.into()).await.unwrap();
+    assert!(!intact.windows(5).any(|bytes| bytes == b"value"));
+    let without_key = Archive::new(archive.bucket().clone(), KeyRing::default(), 0);
+    assert!(matches!(without_key.records(extent).await, Err(ArchiveError::UnknownKey { .. })));
+    let read = async |key: &str, padding_bytes: usize, mut bytes: Vec<u8>| {
+        let checksum = crc32c::crc32c(&bytes[16..]);
+        bytes[12..16].copy_from_slice(&checksum.to_be_bytes());
+        archive.bucket().put(key, vec![vec![0; padding_bytes].into(), bytes.into()]).await.unwrap();
+        let block = BlockRef { key: key.into(), position: padding_bytes as u64, checksum, ..extent.block };
+        archive.records(&Extent { block, ..extent.clone() }).await
+    };
+    assert!(read(&extent.block.key, 0, intact.to_vec()).await.is_ok());
+    assert!(read(&extent.block.key, 1, intact.to_vec()).await.is_err());
+    assert!(read("moved", 0, intact.to_vec()).await.is_err());
+    for position in 16..intact.len() {
+        let mut changed = intact.to_vec();
+        changed[position] ^= 1;
+        assert!(read(&extent.block.key, 0, changed).await.is_err(), "at {position}");
     }
 }
 
 #[tokio::test]
 async fn every_changed_byte_and_truncation_of_a_slice_is_detected() {
-    let mut writer = Writer::new();
-    writer.append(2).await;
-    let (bucket, key) = (writer.archive.bucket(), &writer.backup.manifest.as_ref().unwrap().key);
-    let intact = bucket.get(key, 0..1 << 20).await.unwrap();
-    for position in 0..intact.len() {
-        let mut changed = intact.to_vec();
-        changed[position] ^= 1 << (position % 8);
-        for damaged in [Bytes::from(changed), intact.slice(..position)] {
-            bucket.put(key, vec![damaged]).await.unwrap();
-            assert!(writer.check(&writer.row()).await.unwrap_err().is_damage(), "at {position}");
+    for keys in [KeyRing::default(), KeyRing::read(KEY.as_bytes()).unwrap()] {
+        let mut writer = Writer::with_keys(keys);
+        writer.append(2).await;
+        let (bucket, key) = (writer.archive.bucket(), &writer.backup.manifest.as_ref().unwrap().key);
+        let intact = bucket.get(key, 0..1 << 20).await.unwrap();
+        for position in 0..intact.len() {
+            let mut changed = intact.to_vec();
+            changed[position] ^= 1 << (position % 8);
+            for damaged in [Bytes::from(changed), intact.slice(..position)] {
+                bucket.put(key, vec![damaged]).await.unwrap();
+                assert!(writer.check(&writer.row()).await.unwrap_err().is_damage(), "at {position}");
+            }
         }
+        let newer = [&intact[..4], &[0, 3, !0, !3], &intact[8..]].concat();
+        bucket.put(key, vec![newer.into()]).await.unwrap();
+        assert!(matches!(writer.check(&writer.row()).await, Err(ArchiveError::NewerFormat { version: 3, .. })));
     }
-    let newer = [&intact[..4], &[0, 2, !0, !2], &intact[8..]].concat();
-    bucket.put(key, vec![newer.into()]).await.unwrap();
-    assert!(matches!(writer.check(&writer.row()).await, Err(ArchiveError::NewerFormat { version: 2, .. })));
 }
 
 /// Mutates payloads and corrects their checksums, so that the parsers behind the checksum get the input.
@@ -222,7 +340,7 @@ async fn fuzzed_payloads_are_parsed_or_rejected() {
             let checksum = crc32c::crc32c(&mutant[16..]);
             mutant[12..16].copy_from_slice(&checksum.to_be_bytes());
             archive.bucket().put("mutant", vec![mutant.into()]).await.unwrap();
-            let block = state::cluster::BlockRef { key: "mutant".into(), position: 0, checksum, ..*intact };
+            let block = BlockRef { key: "mutant".into(), position: 0, checksum, ..*intact };
             let error = if is_manifest {
                 archive.manifest(&block).await.err()
             } else {

@@ -1,5 +1,5 @@
-//! The sample of a bucket in format 1, together with the killed broker that wrote it. It has a tiered topic, a tail, a
-//! group and an open transaction.
+//! The samples of a bucket in each format, together with the killed broker that wrote it. Each has a tiered topic, a tail,
+//! a group and an open transaction. Format 2 is encrypted.
 
 use std::path::{Path, PathBuf};
 
@@ -11,14 +11,21 @@ use test_support::transactional_producer::{RawTransactionalProducer, Transaction
 
 use super::sample::{pack, unpack};
 
-fn sample() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/backup-samples/0.1.0+2026-12-28/killed")
+/// The directories of the samples, oldest first, and whether they are encrypted.
+const SAMPLES: [(&str, bool); 2] = [("0.1.0+2026-12-28", false), ("0.1.0+2026-12-29", true)];
+const SAMPLE_KEY: &str = "dGhlIHB1YmxpYyBrZXkgb2YgdGhlIHRlc3Qgc2FtcGxl";
+
+fn sample(release: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/backup-samples").join(release).join("killed")
 }
 
-fn start(directory: &Path, data_dir: &str, restore: &str) -> BrokerProcess {
+fn start(directory: &Path, data_dir: &str, restore: &str, is_encrypted: bool) -> BrokerProcess {
+    std::fs::write(directory.join("key"), SAMPLE_KEY).unwrap();
+    let key_file = if is_encrypted { directory.join("key").display().to_string() } else { String::new() };
     let root = directory.join("sample").display().to_string();
     let settings = [
         format!("ottla.bucket=file://{root}/bucket"),
+        format!("ottla.bucket.encryption.key.file={key_file}"),
         format!("log.dirs={root}/{data_dir}"),
         format!("ottla.restore={restore}"),
         "offsets.retention.minutes=2147483647".to_owned(),
@@ -28,27 +35,29 @@ fn start(directory: &Path, data_dir: &str, restore: &str) -> BrokerProcess {
 
 #[test]
 fn backup_of_a_release_is_restored_and_continued() {
-    for (data_dir, restore) in [("restored", "latest"), ("data", "")] {
+    let starts = |sample| [(sample, "restored", "latest"), (sample, "data", "")];
+    for ((release, is_encrypted), data_dir, restore) in SAMPLES.into_iter().flat_map(starts) {
         let directory = tempfile::tempdir().unwrap();
-        unpack(&sample(), directory.path());
-        let broker = start(directory.path(), data_dir, restore);
+        unpack(&sample(release), directory.path());
+        let broker = start(directory.path(), data_dir, restore, is_encrypted);
         run_with_input(&broker.address, "produce tiered", "c\n");
         await_eviction(&broker.address, "tiered");
         assert_eq!(run(&broker.address, "consume tiered --exit-at-end"), "a\nb\nc");
         assert_eq!(run(&broker.address, "consume plain --group readers -n 1"), "b");
         run(&broker.address, "backup now");
-        run(&broker.address, "backup verify");
+        run(&broker.address, &format!("backup verify --encryption-key-file {}/key", directory.path().display()));
     }
 }
 
 #[tokio::test]
 #[ignore = "a release makes its samples once"]
 async fn create_backup_sample() {
-    if sample().with_extension("tar.zst").exists() {
+    let (release, is_encrypted) = SAMPLES[SAMPLES.len() - 1];
+    if sample(release).with_extension("tar.zst").exists() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
-    let mut broker = start(directory.path(), "data", "");
+    let mut broker = start(directory.path(), "data", "", is_encrypted);
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     create_topic(&cluster, "tiered", 1, &TIERED).await;
     create_topic(&cluster, "plain", 1, &[("retention.ms", "-1")]).await;
@@ -61,6 +70,6 @@ async fn create_backup_sample() {
     await_eviction(&broker.address, "tiered");
     run(&broker.address, "backup now");
     broker.crash();
-    std::fs::create_dir_all(sample().parent().unwrap()).unwrap();
-    pack(&directory.path().join("sample"), &sample());
+    std::fs::create_dir_all(sample(release).parent().unwrap()).unwrap();
+    pack(&directory.path().join("sample"), &sample(release));
 }

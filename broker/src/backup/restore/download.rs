@@ -5,12 +5,12 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use archive::{BlockStream, PartitionPoint};
+use archive::{Archive, BlockStream, Coverage, PartitionPoint};
 use futures_util::{StreamExt, stream};
 use protocol::Uuid;
 use state::cluster::{BackupChange, Image, PartitionState};
 use tokio::time::sleep;
-use tracing::{debug, error};
+use tracing::{debug, error, warn};
 
 use super::plan::topic_rows;
 use crate::backup::error::BackupError;
@@ -45,13 +45,17 @@ pub(in crate::backup) async fn run_downloads(backup: Arc<Backup>) {
 
 /// Downloads every pending topic. A damaged one does not hold up the others.
 pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError> {
-    let (archive, broker_id) = (&backup.remote.archive, backup.cluster.node_id());
-    let image = Arc::clone(&backup.cluster.applied_images().borrow());
+    let (image, broker_id) = (Arc::clone(&backup.cluster.applied_images().borrow()), backup.cluster.node_id());
+    let is_cluster_restore = image.backup().is_some_and(|state| state.restore.is_some());
+    let archive = backup.remote.archive.source().filter(|_| is_cluster_restore);
+    let window_bytes = backup.cluster.config().limits.bucket_transfer_bytes() / 2;
+    let archive = &archive.as_ref().unwrap_or(&backup.remote.archive).reading_ahead(window_bytes);
     let (mut by_point, mut outcome) = (BTreeMap::<&str, Vec<(Uuid, Uuid)>>::new(), Ok(()));
     for (topic_id, restore) in image.topic_restores().filter(|(id, _)| image.is_restoring(**id, broker_id)) {
         by_point.entry(&restore.point_key).or_default().push((*topic_id, restore.source_id));
     }
-    for (point_key, topics) in by_point {
+    for (point_key, mut topics) in by_point {
+        topics.sort_by_key(|(_, source_id)| *source_id);
         let source = async {
             let point = archive.point(point_key).await?;
             Ok::<_, BackupError>((archive.partitions(&point).await?, point.times.completed_ms))
@@ -59,7 +63,9 @@ pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError>
         let source = source.await;
         for (topic_id, source_id) in topics {
             let downloaded = match &source {
-                Ok((table, time_ms)) => download_topic(backup, topic_id, topic_rows(table, source_id), *time_ms).await,
+                Ok((table, time_ms)) => {
+                    download_topic(backup, archive, topic_id, topic_rows(table, source_id), *time_ms).await
+                }
                 Err(error) => Err(error.clone()),
             };
             match downloaded {
@@ -91,12 +97,16 @@ fn can_replicate(image: &Image, topic_id: Uuid, broker_id: i32) -> bool {
 
 async fn download_topic(
     backup: &Backup,
+    archive: &Archive,
     topic_id: Uuid,
     rows: &[PartitionPoint],
     time_ms: i64,
 ) -> Result<(), BackupError> {
     let (cluster, mut replicas) = (&backup.cluster, Vec::new());
     let Some(topic) = cluster.image().topic_by_id(topic_id).cloned() else { return Ok(()) };
+    if rows.iter().any(|row| row.coverage == Coverage::Excluded) {
+        warn!(topic = %topic.name, "the topic is restored without its records: it has ottla.backup.exclude");
+    }
     for row in rows {
         let index = row.partition.partition;
         if topic.partition(index).is_some_and(|state| state.replicas.contains(&cluster.node_id())) {
@@ -106,8 +116,9 @@ async fn download_topic(
     }
     let read_ahead_bytes =
         cluster.config().limits.bucket_transfer_bytes() / replicas.len().clamp(1, CONCURRENT_PARTITIONS);
-    let download =
-        |index: usize| download_partition(backup, &replicas[index].0, replicas[index].1, time_ms, read_ahead_bytes);
+    let download = |index: usize| {
+        download_partition(backup, archive, &replicas[index].0, replicas[index].1, time_ms, read_ahead_bytes)
+    };
     // A download is never cancelled because another has failed: its last append would race with the retry.
     let results: Vec<_> =
         stream::iter(0..replicas.len()).map(download).buffer_unordered(CONCURRENT_PARTITIONS).collect().await;
@@ -116,6 +127,7 @@ async fn download_topic(
 
 async fn download_partition(
     backup: &Backup,
+    archive: &Archive,
     partition: &Arc<Partition>,
     point: &PartitionPoint,
     time_ms: i64,
@@ -125,7 +137,7 @@ async fn download_partition(
     let is_copy = partition.id() != point.partition;
     let start_offset = point.tiered_part().filter(|_| !is_copy).map_or(point.start_offset, |tiered| tiered.end_offset);
     let next_offset = write(partition, move |partition| partition.begin_restore(start_offset)).await?;
-    let mut blocks = BlockStream::new(&backup.remote.archive, point, next_offset, read_ahead_bytes);
+    let mut blocks = BlockStream::new(archive, point, next_offset, read_ahead_bytes);
     while let Some((offsets, block)) = blocks.next().await {
         let (first, last) = (offsets.start, offsets.end - 1);
         let batches = match block {
@@ -150,6 +162,9 @@ async fn download_partition(
             )));
         }
         write(partition, move |partition| partition.append_restored(batches)).await?;
+    }
+    if point.coverage == Coverage::Incomplete {
+        error!(%partition, first = point.end_offset, "records may be missing from the restored partition: it was unavailable at the restore point");
     }
     let point = point.clone();
     write(partition, move |partition| partition.finish_restore(&point, time_ms)).await

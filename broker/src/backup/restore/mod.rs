@@ -6,8 +6,10 @@
 mod cluster;
 mod download;
 mod plan;
+mod retention;
 mod topic;
 
 pub(crate) use cluster::restored_cluster_id;
 pub(super) use download::run_downloads;
+pub(super) use retention::{HOLD_KEY, saved_defaults};
 pub(crate) use topic::TopicRestoreRequest;

@@ -1,13 +1,20 @@
 //! `ottla backup restore-topic`: creates a copy of a topic from a restore point, with the same offsets.
 
-use archive::{ArchiveError, PointKey, format_time};
+use std::sync::Arc;
+
+use archive::{ArchiveError, Coverage, PartitionPoint, PointKey, format_time};
+use futures_util::future::join_all;
 use protocol::ErrorCode;
-use state::cluster::{ApiError, BackupChange, SCHEMAS_TOPIC, check_topic_name, is_internal};
+use state::cluster::{ApiError, BackupChange, BlockRef, SCHEMAS_TOPIC, check_topic_name, is_internal};
 use tracing::info;
 
-use super::plan::saved_topics;
+use super::plan::{saved_topics, topic_rows};
+use super::retention::RetentionGuard;
 use crate::backup::service::Backup;
 use crate::cluster::new_id;
+
+/// How many restore points are read at once in the search for a topic.
+const CONCURRENT_POINTS: usize = 16;
 
 pub(crate) struct TopicRestoreRequest<'a> {
     pub(crate) topic: &'a str,
@@ -51,45 +58,77 @@ impl Backup {
             ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
         };
         let key = self.newest_with_topic(&points, request.topic).await.map_err(unavailable)?.ok_or_else(not_found)?;
-        let records = archive
-            .metadata(&archive.point(&key.to_string()).await.map_err(unavailable)?)
-            .await
-            .map_err(unavailable)?;
+        let point = archive.point(&key.to_string()).await.map_err(unavailable)?;
+        let records = archive.metadata(&point).await.map_err(unavailable)?;
         let saved = saved_topics(&records).remove(request.topic).ok_or_else(not_found)?;
+        let table = archive.partitions(&point).await.map_err(unavailable)?;
+        let rows = topic_rows(&table, saved.id);
+        check_coverage(request.topic, rows, points.iter().copied().skip_while(|other| *other != key))?;
         let mut restored = saved.place(&self.cluster.image(), &key.to_string(), image.partition_count() as u64)?;
         restored.topic.id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
         restored.topic.name = new_name.to_owned();
+        let config = Arc::clone(&self.cluster.config());
+        RetentionGuard { archive, point: &point, config: &config }
+            .protect(&mut restored.topic, rows)
+            .await
+            .map_err(unavailable)?;
         self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
         info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
         Ok(key.time_ms)
     }
 
-    /// Finds the last point before a topic was deleted in `points`, newest first. Reading all of them would take minutes,
-    /// so this takes growing steps back and then bisects. It can miss a topic that existed only briefly, long ago.
+    /// Finds the first of `points`, which are ordered newest first, that has the topic.
     async fn newest_with_topic<'a>(
         &self,
         points: &[&'a PointKey],
         topic: &str,
     ) -> Result<Option<&'a PointKey>, ArchiveError> {
-        let Some(oldest) = points.len().checked_sub(1) else { return Ok(None) };
-        let (mut newest_possible, mut found) = (0, 0);
-        while !self.has_topic(points[found], topic).await? {
-            if found == oldest {
+        let (archive, mut rest) = (&self.remote.archive, points.iter().copied());
+        // The generation of the last point that was searched, since when it has had the same topics, and its metadata.
+        let mut searched: Option<(&str, u64, BlockRef)> = None;
+        let is_searched = |searched: &Option<(&str, u64, BlockRef)>, key: &PointKey| {
+            searched
+                .as_ref()
+                .is_some_and(|(generation, since, _)| *generation == key.generation && key.number >= *since)
+        };
+        loop {
+            let keys: Vec<_> =
+                rest.by_ref().filter(|key| !is_searched(&searched, key)).take(CONCURRENT_POINTS).collect();
+            if keys.is_empty() {
                 return Ok(None);
             }
-            (newest_possible, found) = (found + 1, (found + 1 + found / 8).min(oldest));
+            let names: Vec<_> = keys.iter().map(ToString::to_string).collect();
+            for (key, point) in keys.into_iter().zip(join_all(names.iter().map(|name| archive.point(name))).await) {
+                if is_searched(&searched, key) {
+                    continue;
+                }
+                let point = point?;
+                let is_same = searched.as_ref().is_some_and(|(.., metadata)| *metadata == point.metadata);
+                if !is_same && saved_topics(&archive.metadata(&point).await?).contains_key(topic) {
+                    return Ok(Some(key));
+                }
+                searched = Some((&key.generation, point.same_topics_since.unwrap_or(key.number), point.metadata));
+            }
         }
-        while newest_possible < found {
-            let middle = usize::midpoint(newest_possible, found);
-            if self.has_topic(points[middle], topic).await? { found = middle } else { newest_possible = middle + 1 }
-        }
-        Ok(Some(points[found]))
     }
+}
 
-    async fn has_topic(&self, key: &PointKey, topic: &str) -> Result<bool, ArchiveError> {
-        let point = self.remote.archive.point(&key.to_string()).await?;
-        Ok(saved_topics(&self.remote.archive.metadata(&point).await?).contains_key(topic))
-    }
+/// Refuses a topic that its restore point does not have whole. `earlier` are that point and the older ones, newest first.
+fn check_coverage<'a>(
+    topic: &str,
+    rows: &[PartitionPoint],
+    mut earlier: impl Iterator<Item = &'a PointKey>,
+) -> Result<(), ApiError> {
+    let Some(row) = rows.iter().find(|row| row.coverage != Coverage::Complete) else { return Ok(()) };
+    let message = if row.coverage == Coverage::Excluded {
+        format!("The restore point has no records of topic '{topic}', which has ottla.backup.exclude.")
+    } else {
+        let complete = earlier.find(|point| !point.is_partial).map(|point| format_time(point.time_ms));
+        let remedy = complete.map(|time| format!(" The last complete one is selected by --at {time}."));
+        let index = row.partition.partition;
+        format!("The restore point lacks the newest records of {topic}-{index}.{}", remedy.unwrap_or_default())
+    };
+    Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
 }
 
 fn unavailable(error: ArchiveError) -> ApiError {

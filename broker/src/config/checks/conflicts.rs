@@ -28,8 +28,14 @@ impl BrokerConfig {
                 "log.cleaner.min.compaction.lag.ms={min_lag} is larger than log.cleaner.max.compaction.lag.ms={max_lag}"
             ));
         }
-        if self.backup.restore_time_ms.is_some() && self.backup.bucket.is_none() {
-            conflicts.push("ottla.restore needs ottla.bucket; set it to the location of the backup".to_owned());
+        if self.backup.restore_time_ms.is_some() && !self.backup.has_bucket() {
+            let message =
+                "ottla.restore needs ottla.bucket or ottla.restore.bucket; set one to the location of the backup";
+            conflicts.push(message.to_owned());
+        }
+        if self.backup.encryption_key_file.is_some() && !self.backup.has_bucket() {
+            let message = "ottla.bucket.encryption.key.file needs ottla.bucket; it does not encrypt the local disks";
+            conflicts.push(message.to_owned());
         }
         if self.max_connections_per_ip.blocks_all() {
             let message = "max.connections.per.ip can be 0 only if max.connections.per.ip.overrides allows at least one \

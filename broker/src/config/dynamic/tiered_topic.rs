@@ -1,4 +1,4 @@
-//! Validates the tiered storage settings of a topic, by Kafka's rules.
+//! Validates a topic's settings for tiered storage, by Kafka's rules, and for the backup.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,19 @@ use crate::config::resolved::broker_config::BrokerConfig;
 use crate::config::resolved::topic_config::{TopicConfig, TopicValues};
 
 const ENABLE_KEY: &str = "remote.storage.enable";
+const EXCLUDE_KEY: &str = "ottla.backup.exclude";
 
 /// Checks the effective settings of a topic.
 pub(super) fn check(broker: &BrokerConfig, config: &TopicConfig, values: &TopicValues) -> Result<(), String> {
     if config.local_retention.is_none() {
         return Ok(());
-    } else if broker.backup.bucket.is_none() {
+    } else if !broker.backup.has_bucket() {
         return Err(format!(
             "Tiered storage is disabled in the broker. Set ottla.bucket on all nodes to use {ENABLE_KEY}."
+        ));
+    } else if config.is_excluded_from_backup {
+        return Err(format!(
+            "{ENABLE_KEY} cannot be used with {EXCLUDE_KEY}, because tiered records are in the backup."
         ));
     } else if config.compact {
         return Err(format!(
@@ -41,7 +46,7 @@ pub(super) fn check(broker: &BrokerConfig, config: &TopicConfig, values: &TopicV
     Ok(())
 }
 
-/// Checks that tiered storage may be switched on or off for an existing topic.
+/// Checks that tiered storage and the backup may be switched on or off for a topic.
 ///
 /// # Errors
 /// `INVALID_CONFIG`.
@@ -54,8 +59,10 @@ pub(crate) fn validate_tiering_change(
         configs.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     };
     let was_enabled = image.topic_configs(topic).is_some_and(|old| is_set(old, ENABLE_KEY));
+    let is_internal = is_internal(topic) || topic == SCHEMAS_TOPIC;
     let message = match is_set(new, ENABLE_KEY) {
-        true if is_internal(topic) || topic == SCHEMAS_TOPIC => "Internal topics cannot use tiered storage.",
+        true if is_internal => "Internal topics cannot use tiered storage.",
+        _ if is_internal && is_set(new, EXCLUDE_KEY) => "Internal topics cannot be excluded from the backup.",
         false if was_enabled && !is_set(new, "remote.log.delete.on.disable") => {
             "Disabling remote.storage.enable deletes the records that are only in tiered storage. Confirm that with \
              remote.log.delete.on.disable=true, or keep them with remote.storage.enable=true and \

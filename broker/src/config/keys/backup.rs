@@ -4,6 +4,10 @@ use super::key::ConfigType::{Boolean, Int, Long, String};
 use super::key::{Check, ConfigKey as Key, ConfigType};
 
 const UNLIMITED: &str = "9223372036854775807";
+const BUCKET_URL: Check = Check::Url(
+    |text| if text.is_empty() { Ok(()) } else { bucket::check_url(text) },
+    "an s3://, gs://, az:// or file:// URL",
+);
 
 /// One of Kafka's keys for tiered storage, which earlier releases accepted with any static value.
 const fn tiered(name: &'static str, kind: ConfigType, default: &'static str, min: i64, doc: &'static str) -> Key {
@@ -17,10 +21,14 @@ pub(crate) static BACKUP_KEYS: &[Key] = &[
         "",
         "Where the cluster is backed up, and where tiered topics keep their old records. Set the same value on all nodes.",
     )
-    .check(Check::Url(
-        |text| if text.is_empty() { Ok(()) } else { bucket::check_url(text) },
-        "an s3://, gs://, az:// or file:// URL",
-    )),
+    .check(BUCKET_URL),
+    Key::broker(
+        "ottla.bucket.encryption.key.file",
+        String,
+        "",
+        "A file with the keys that encrypt the bucket's objects, one per line in base64. The first encrypts new objects, \
+         and the others only decrypt.",
+    ),
     Key::broker("ottla.backup.interval.ms", Int, "60000", "The time between restore points, in milliseconds.").at_least(100),
     Key::broker("ottla.backup.retention.ms", Long, "604800000", "How long restore points are kept, in milliseconds.")
         .at_least(1000),
@@ -28,25 +36,32 @@ pub(crate) static BACKUP_KEYS: &[Key] = &[
         "ottla.restore",
         String,
         "",
-        "Restores a new, empty cluster from the newest restore point in `ottla.bucket` that is not after this time. Any \
-         other cluster ignores it.",
+        "Restores a new, empty cluster from the newest restore point that is not after this time. Any other cluster \
+         ignores it.",
     )
     .check(Check::Text(
         |text| if text.is_empty() { Ok(()) } else { archive::parse_time(text).map(drop) },
         "latest, or a time such as 2026-03-01T14:30:00Z",
     )),
     Key::broker(
+        "ottla.restore.bucket",
+        String,
+        "",
+        "The backup to restore from, if it is not `ottla.bucket`. It is only read, also for the records of tiered topics.",
+    )
+    .check(BUCKET_URL),
+    Key::broker(
         "ottla.restore.generation",
         String,
         "",
-        "The generation to restore, as `ottla backup list` names it. Needed only if several clusters wrote to the bucket \
-         at the same time.",
+        "The generation to restore, as `ottla backup list` names it. Needed only if the history has branched.",
     ),
     Key::broker(
         "ottla.restore.skip.damaged",
         Boolean,
         "false",
-        "Whether a restore leaves out the records of missing or corrupt objects instead of stopping. Each gap is logged.",
+        "Whether a restore accepts a partial restore point, and leaves out the records of missing or corrupt objects, \
+         instead of stopping. Each gap is logged.",
     ),
     tiered("log.local.retention.bytes", Long, "-2", -2, "The default of the topic setting `local.retention.bytes`."),
     tiered("log.local.retention.ms", Long, "-2", -2, "The default of the topic setting `local.retention.ms`."),

@@ -275,6 +275,13 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
     )
     .at_least(1),
     Key::topic(
+        "ottla.backup.exclude",
+        Boolean,
+        "false",
+        &[],
+        "Whether the backup leaves out the topic's records. A restore then creates the topic empty, at the same end offsets.",
+    ),
+    Key::topic(
         "ottla.durability",
         String,
         "fsync",
@@ -283,6 +290,15 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
          (`fsync`), or has them in its page cache (`kafka`).",
     )
     .check(Check::OneOf(DURABILITIES)),
+    Key::topic(
+        "ottla.retention.hold.until",
+        String,
+        "",
+        &[],
+        "The time before which no record expires by `retention.ms`, unless the disk is nearly full. A restore sets it if \
+         the restored records would expire at once.",
+    )
+    .check(Check::Text(check_hold_time, "a time such as 2026-03-01T14:30:00Z")),
     Key::topic(
         "preallocate",
         Boolean,
@@ -384,5 +400,13 @@ fn check_throttled_replica(text: &str) -> Result<(), std::string::String> {
         Ok(())
     } else {
         Err("Use * or a comma-separated list of partition:broker".into())
+    }
+}
+
+fn check_hold_time(text: &str) -> Result<(), std::string::String> {
+    if text.is_empty() || archive::parse_time(text).is_ok_and(|time_ms| time_ms != archive::LATEST) {
+        Ok(())
+    } else {
+        Err("Use a time with its zone, such as 2026-03-01T14:30:00Z".into())
     }
 }

@@ -71,6 +71,10 @@ pub(crate) struct TopicConfig {
     pub(crate) retention_ms: Option<u64>,
     /// How much stays on disk, if the topic has `remote.storage.enable`.
     pub(crate) local_retention: Option<LocalRetention>,
+    /// `ottla.retention.hold.until`, or 0.
+    pub(crate) retention_hold_until_ms: i64,
+    /// `ottla.backup.exclude`.
+    pub(crate) is_excluded_from_backup: bool,
     pub(crate) segment_bytes: u32,
     pub(crate) segment_index_bytes: u32,
     pub(crate) segment_jitter_ms: u64,
@@ -160,6 +164,8 @@ impl TopicConfig {
             retention_bytes: values.limit("retention.bytes"),
             retention_ms: values.limit("retention.ms"),
             local_retention: values.flag("remote.storage.enable").then(|| local_retention(&values)),
+            retention_hold_until_ms: archive::parse_time(values.text("ottla.retention.hold.until")).unwrap_or(0),
+            is_excluded_from_backup: values.flag("ottla.backup.exclude"),
             segment_bytes: values.size("segment.bytes"),
             segment_index_bytes: values.size("segment.index.bytes"),
             segment_jitter_ms: values.unsigned("segment.jitter.ms"),

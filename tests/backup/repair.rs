@@ -1,0 +1,123 @@
+//! Lost objects of tiered topics.
+
+use client::Cluster;
+use test_support::backup::{TIERED, assert_fails, await_eviction, run, wait_until};
+use test_support::broker_process::BrokerProcess;
+use test_support::fake_s3::FakeS3;
+use test_support::topics::create_topic;
+
+use crate::fixture::*;
+
+const EVICT: &str = "config set --topic events local.retention.ms=1";
+
+/// Starts a broker whose tiered topic has 300 records in the bucket and on disk.
+async fn start_with_both_copies(url: &str, settings: &[&str]) -> (BrokerProcess, Cluster) {
+    let (broker, cluster) = start(url, settings).await;
+    create_topic(&cluster, "events", 1, &[("remote.storage.enable", "true")]).await;
+    for first in [0, 150] {
+        produce(&cluster, "events", 0, first..first + 150).await;
+        run(&broker.address, "backup now");
+    }
+    (broker, cluster)
+}
+
+/// The keys of the slices, by their end and start offsets.
+fn slices(store: &FakeS3) -> Vec<(i64, i64, String)> {
+    let offsets = |key: String| {
+        let offsets = archive::SliceKey::parse(key.strip_prefix("backup/").unwrap()).unwrap().offsets;
+        (offsets.end, offsets.start, key)
+    };
+    let mut slices: Vec<_> = keys(store, "slices").into_iter().map(offsets).collect();
+    slices.sort();
+    slices
+}
+
+#[tokio::test]
+async fn the_audit_has_lost_and_resized_objects_uploaded_again() {
+    let (store, url) = store();
+    let (broker, _) = start_with_both_copies(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await;
+    store.set_object(&first_slice(&store), b"short".to_vec());
+    broker.await_line(&["ERROR", "objects of events-0"]);
+    broker.await_line(&["uploaded records again", "first=0"]);
+    run(&broker.address, EVICT);
+    await_eviction(&broker.address, "events");
+    wait_until("the problem ends", || metric(&broker, "ottla_backup_problems") == 0.0);
+    let (_broker, cluster) = connect(broker.restart()).await;
+    assert_records(&cluster, "events", 0..300).await;
+}
+
+#[tokio::test]
+async fn a_restarted_broker_evicts_nothing_that_the_bucket_has_lost() {
+    let (store, url) = store();
+    let (mut broker, _) = start_with_both_copies(&url, &[]).await;
+    broker.crash();
+    keys(&store, "slices").iter().for_each(|key| store.remove(key));
+    let broker = broker.restart_with(&["log.local.retention.ms=1"]);
+    await_eviction(&broker.address, "events");
+    // The newest object is a mere manifest, which has a spare.
+    store.remove(&slices(&store).pop().unwrap().2);
+    let (_broker, cluster) = connect(broker.restart()).await;
+    assert_records(&cluster, "events", 0..300).await;
+}
+
+#[tokio::test]
+async fn a_full_backup_replaces_corrupt_tiered_records_and_fails_for_those_that_are_gone() {
+    let (store, url) = store();
+    let (broker, cluster) = start_with_both_copies(&url, &[]).await;
+    let mut flipped = store.object(&first_slice(&store)).unwrap();
+    flipped[1000] ^= 1;
+    store.set_object(&first_slice(&store), flipped);
+    assert_fails(&broker.address, "backup verify", "events-0, offsets 0 to");
+    run(&broker.address, "backup now --full");
+    assert!(run(&broker.address, "backup verify").contains("300 records"));
+
+    run(&broker.address, EVICT);
+    produce(&cluster, "events", 0, 300..350).await;
+    await_eviction(&broker.address, "events");
+    let (_, lost_start, key) = slices(&store).pop().unwrap();
+    store.remove(&key);
+    let (broker, cluster) = connect(broker.restart()).await;
+    assert_fails(&broker.address, "backup now --full", "objects of events-0");
+    assert_fails(&broker.address, "backup verify", &format!("events-0, offsets {lost_start} to 349"));
+    let (restored, restored_cluster) = start(&url, &[RESTORE]).await;
+    for (broker, cluster) in [(&broker, &cluster), (&restored, &restored_cluster)] {
+        let consumed = run(&broker.address, &format!("consume events --from-beginning -n {lost_start}"));
+        assert_eq!(consumed.lines().count() as i64, lost_start);
+        produce(cluster, "events", 0, 350..360).await;
+        await_eviction(&broker.address, "events");
+        assert_records(cluster, "events", 350..360).await;
+    }
+}
+
+#[tokio::test]
+async fn losing_the_first_object_after_a_restore_loses_no_inherited_record() {
+    let (store, url) = store();
+    drop(start_with_both_copies(&url, &[]).await);
+    let (restored, cluster) = start(&url, &[RESTORE, "log.local.retention.ms=1"]).await;
+    produce(&cluster, "events", 0, 300..310).await;
+    await_eviction(&restored.address, "events");
+    let (_, lost_start, key) = slices(&store).pop().unwrap();
+    store.remove(&key);
+    let restarted = restored.restart();
+    let consumed = run(&restarted.address, &format!("consume events --from-beginning -n {lost_start}"));
+    assert_eq!(consumed.lines().count() as i64, lost_start);
+}
+
+#[tokio::test]
+async fn nothing_is_evicted_while_the_buckets_volume_is_unmounted() {
+    let directory = tempfile::tempdir().unwrap();
+    let [mounted, elsewhere] = ["bucket", "elsewhere"].map(|name| directory.path().join(name));
+    let (broker, cluster) = start(&format!("file://{}", mounted.display()), &[]).await;
+    create_topic(&cluster, "events", 1, &TIERED).await;
+    produce(&cluster, "events", 0, 0..10).await;
+    await_eviction(&broker.address, "events");
+    std::fs::rename(&mounted, &elsewhere).unwrap();
+    produce(&cluster, "events", 0, 10..20).await;
+    broker.await_line(&["ERROR", "cannot upload records", "mounted"]);
+    broker.pause();
+    std::fs::remove_dir_all(&mounted).unwrap();
+    std::fs::rename(&elsewhere, &mounted).unwrap();
+    broker.resume();
+    await_eviction(&broker.address, "events");
+    assert_records(&cluster, "events", 0..20).await;
+}
