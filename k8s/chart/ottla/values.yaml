@@ -211,6 +211,8 @@ bucket:
   # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For workload
   # identity, set serviceAccount.annotations and podLabels instead; see docs/kubernetes.md.
   existingSecret: ""
+  # A Secret whose entry "keys" has the keys that encrypt the backup. Keep a copy outside the cluster.
+  encryptionSecret: ""
 backup:
   # The time between restore points.
   intervalSeconds: 60
@@ -220,6 +222,8 @@ backup:
 restore:
   # latest, or an RFC 3339 time such as 2026-01-31T12:00:00Z.
   from: ""
+  # The backup to restore from, if it is not bucket.url. It is only read.
+  bucketUrl: ""
   # The generation to restore, as shown by `ottla backup list`.
   generation: ""
   # Continue past missing or corrupt objects, and lose their records.

@@ -4,9 +4,9 @@ broker: { replicaCount: 0 }
 scaleDown: { enabled: true, lowerReplicationFactor: false, podLabels: {}, podAnnotations: {} }
 clusterSecret: { enabled: true, existingSecret: "" }
 restartGuard: { enabled: true, maxWaitSeconds: 600 }
-bucket: { url: "", existingSecret: "" }
+bucket: { url: "", existingSecret: "", encryptionSecret: "" }
 backup: { intervalSeconds: 60, retentionDays: 7 }
-restore: { from: "", generation: "", skipDamaged: false }
+restore: { from: "", bucketUrl: "", generation: "", skipDamaged: false }
 externalAccess:
   broker:
     service: { nodePorts: [], loadBalancerNames: [], loadBalancerIPs: [] }

@@ -26,9 +26,9 @@ broker: { replicaCount: number, minId: number }
 scaleDown: { enabled: flag, lowerReplicationFactor: flag, podLabels: map, podAnnotations: map }
 clusterId: string
 clusterSecret: { enabled: flag, existingSecret: string }
-bucket: { url: string, existingSecret: string }
+bucket: { url: string, existingSecret: string, encryptionSecret: string }
 backup: { intervalSeconds: number, retentionDays: number }
-restore: { from: string, generation: scalar, skipDamaged: flag }
+restore: { from: string, bucketUrl: string, generation: scalar, skipDamaged: flag }
 kraft:
   clusterId: string
 config: map

@@ -7,6 +7,9 @@ ottla.bucket={{ include "ottla.propertyValue" (dict "name" "bucket.url" "value" 
 ottla.backup.interval.ms={{ mulf $.Values.backup.intervalSeconds 1000 | int64 }}
 ottla.backup.retention.ms={{ mulf $.Values.backup.retentionDays 86400000 | int64 }}
 {{- end }}
+{{- with .Values.restore.bucketUrl }}
+ottla.restore.bucket={{ include "ottla.propertyValue" (dict "name" "restore.bucketUrl" "value" .) }}
+{{- end }}
 {{- with .Values.restore.from }}
 ottla.restore={{ . }}
 {{- with $.Values.restore.generation }}
@@ -20,10 +23,21 @@ ottla.restore.skip.damaged=true
 
 {{/* Egress rules for the bucket and its credentials. A NetworkPolicy cannot name a host, so the default opens ports. */}}
 {{- define "ottla.bucketEgress" -}}
-{{- $url := .Values.bucket.url -}}
 {{- if .Values.networkPolicy.bucketEgress -}}
 {{ toYaml .Values.networkPolicy.bucketEgress }}
-{{- else if regexMatch "^(s3|gs|az)://" $url -}}
+{{- else -}}
+{{- $rules := list -}}
+{{- range list .Values.bucket.url .Values.restore.bucketUrl -}}
+  {{- $rules = append $rules (include "ottla.urlEgress" (dict "Values" $.Values "url" .)) -}}
+{{- end -}}
+{{ $rules | compact | uniq | join "\n" }}
+{{- end -}}
+{{- end }}
+
+{{/* The default egress rules for one bucket. Takes a dict: Values, url. */}}
+{{- define "ottla.urlEgress" -}}
+{{- $url := .url -}}
+{{- if regexMatch "^(s3|gs|az)://" $url -}}
 {{- $origin := lower $url | replace "%3a" ":" | replace "%2f" "/" | regexFind "[?&]endpoint=https?://[^/&]+" -}}
 {{- $port := regexFind ":[0-9]+$" $origin | trimPrefix ":" | default (ternary "80" "443" (contains "http://" $origin)) -}}
 # The bucket and the cloud's token service.
@@ -49,26 +63,29 @@ ottla.restore.skip.damaged=true
 {{- end -}}
 {{- end }}
 
-{{/* A JSON list of a pool's problems with bucket and backup. None quotes the URL, which may contain a secret by mistake. */}}
+{{/* A JSON list of a pool's problems with bucket and backup. None quotes a URL, which may contain a secret by mistake. */}}
 {{- define "ottla.problems.bucket" -}}
 {{- $problems := list -}}
-{{- $url := .Values.bucket.url -}}
 {{- $option := "((endpoint|region|timeout[.]ms)=[^&@#]+|credentials=instance)" -}}
-{{- if not $url -}}
-  {{- if or .Values.restore.from (ne (float64 .Values.backup.intervalSeconds) 60.0) (ne (float64 .Values.backup.retentionDays) 7.0) -}}
+{{- if not (or .Values.bucket.url .Values.restore.bucketUrl) -}}
+  {{- if or .Values.restore.from .Values.bucket.encryptionSecret (ne (float64 .Values.backup.intervalSeconds) 60.0) (ne (float64 .Values.backup.retentionDays) 7.0) -}}
     {{- $problems = append $problems "bucket.url: backup and restore require a bucket; set it, for example to s3://BUCKET/PREFIX" -}}
   {{- end -}}
-{{- else if not (regexMatch (printf "^((s3|gs|az)://[\\w.-]+(/[^?@#]*)?|file:///[^?#]+)([?]%s(&%s)*)?$" $option $option) $url) -}}
-  {{- $problems = append $problems "bucket.url: invalid URL; use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH with the options endpoint, region, timeout.ms and credentials=instance, and put keys in bucket.existingSecret" -}}
-{{- else if .Values.existingConfigmap -}}
-  {{- $problems = append $problems (printf "%sexistingConfigmap: cannot be combined with bucket.url; set ottla.bucket in the ConfigMap instead" .pool.prefix) -}}
-{{- else if hasPrefix "file://" $url -}}
-  {{- $isMounted := false -}}
-  {{- range .Values.extraVolumeMounts -}}
-    {{- if hasPrefix (printf "file://%s/" (toString .mountPath | trimSuffix "/")) (printf "%s/" (splitList "?" $url | first)) }}{{ $isMounted = true }}{{ end -}}
-  {{- end -}}
-  {{- if not $isMounted -}}
-    {{- $problems = append $problems (printf "%sextraVolumeMounts: no volume contains the directory in bucket.url; mount one that all pods share" .pool.prefix) -}}
+{{- end -}}
+{{- range $name, $url := dict "bucket.url" .Values.bucket.url "restore.bucketUrl" .Values.restore.bucketUrl -}}
+  {{- if not $url -}}
+  {{- else if not (regexMatch (printf "^((s3|gs|az)://[\\w.-]+(/[^?@#]*)?|file:///[^?#]+)([?]%s(&%s)*)?$" $option $option) $url) -}}
+    {{- $problems = append $problems (printf "%s: invalid URL; use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH with the options endpoint, region, timeout.ms and credentials=instance, and put keys in bucket.existingSecret" $name) -}}
+  {{- else if $.Values.existingConfigmap -}}
+    {{- $problems = append $problems (printf "%sexistingConfigmap: cannot be combined with %s; set ottla.%s in the ConfigMap instead" $.pool.prefix $name (ternary "bucket" "restore.bucket" (eq $name "bucket.url"))) -}}
+  {{- else if hasPrefix "file://" $url -}}
+    {{- $isMounted := false -}}
+    {{- range $.Values.extraVolumeMounts -}}
+      {{- if hasPrefix (printf "file://%s/" (toString .mountPath | trimSuffix "/")) (printf "%s/" (splitList "?" $url | first)) }}{{ $isMounted = true }}{{ end -}}
+    {{- end -}}
+    {{- if not $isMounted -}}
+      {{- $problems = append $problems (printf "%sextraVolumeMounts: no volume contains the directory in %s; mount one that all pods share" $.pool.prefix $name) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- range $name := list "intervalSeconds" "retentionDays" -}}

@@ -52,7 +52,7 @@ command:
 args:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) }}
+{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) .Values.bucket.encryptionSecret }}
 env:
   {{- if include "ottla.hasControllerPort" . }}
   {{- include "ottla.memberEnv" . | nindent 2 }}
@@ -69,6 +69,10 @@ env:
   {{- end }}
   {{- with include "ottla.securityEnv" . | trim }}
   {{- . | nindent 2 }}
+  {{- end }}
+  {{- if .Values.bucket.encryptionSecret }}
+  {{- /* A variable, so that `ottla backup` finds the keys too. */}}
+  - { name: OTTLA_BUCKET_ENCRYPTION_KEY_FILE, value: /etc/ottla-backup/keys }
   {{- end }}
   {{- with .Values.extraEnvVars }}
   {{- toYaml . | nindent 2 }}
@@ -119,6 +123,9 @@ volumeMounts:
   - { name: tmp, mountPath: /tmp }
   {{- with include "ottla.certificateMount" . | trim }}
   {{- . | nindent 2 }}
+  {{- end }}
+  {{- if .Values.bucket.encryptionSecret }}
+  - { name: backup-keys, mountPath: /etc/ottla-backup, readOnly: true }
   {{- end }}
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}

@@ -65,6 +65,10 @@ spec:
         {{- with include "ottla.certificateVolume" . | trim }}
         {{- . | nindent 8 }}
         {{- end }}
+        {{- with .Values.bucket.encryptionSecret }}
+        - name: backup-keys
+          secret: { secretName: {{ quote . }} }
+        {{- end }}
         {{- if not .Values.persistence.enabled }}
         - name: data
           emptyDir: {}
