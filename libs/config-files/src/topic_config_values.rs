@@ -33,7 +33,7 @@ impl ValueType {
                 ValueType::List
             }
             "min.insync.replicas" => ValueType::Integer,
-            "preallocate" => ValueType::Flag,
+            "preallocate" | "ottla.backup.exclude" => ValueType::Flag,
             _ => match name.rsplit('.').next() {
                 Some("enable" | "disable" | "validation") => ValueType::Flag,
                 Some("ms") => ValueType::Time,
