@@ -15,9 +15,8 @@ fn status_kib(pid: u32, field: &str) -> u64 {
     found.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-/// The process's CPU time, assuming 100 ticks per second.
-fn cpu_ms(pid: u32) -> u64 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
+/// The CPU time in the content of /proc/PID/stat, assuming 100 ticks per second.
+fn cpu_ms(stat: &str) -> u64 {
     let after_name = stat.rsplit_once(") ").unwrap().1;
     let ticks = after_name.split(' ').skip(11).take(2).map(|field| field.parse::<u64>().unwrap());
     ticks.sum::<u64>() * 10
@@ -26,7 +25,9 @@ fn cpu_ms(pid: u32) -> u64 {
 #[test]
 fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     let Some((image, _alone)) = image_alone() else { return };
-    let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, ..ContainerSpec::default() });
+    // The process is runc's until it executes the image's command, and runc takes more CPU time than the broker.
+    let command = &["sh", "-c", "cat /proc/$$/stat; exec /opt/ottla/run"];
+    let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, environment: &[], command });
     let out = container.wait_for(READY);
     // The printed time includes podman's startup on a busy machine. The broker logs its own startup time.
     println!("ready {:?} after podman was asked to start it", container.started.elapsed());
@@ -34,9 +35,10 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     for line in [READY, "[KafkaServer id=1] started", "Kafka Server started"] {
         assert_eq!(out.matches(line).count(), 1, "{line}: {out}");
     }
-    let cpu_ms = cpu_ms(container.pid());
-    println!("processor time until ready: {cpu_ms} ms");
-    assert!(cpu_ms <= 100, "{cpu_ms} ms of CPU exceeds one second at 0.1 CPU");
+    let runc_ms = cpu_ms(out.lines().next().unwrap());
+    let cpu_ms = cpu_ms(&std::fs::read_to_string(format!("/proc/{}/stat", container.pid())).unwrap()) - runc_ms;
+    println!("processor time until ready: {cpu_ms} ms, after {runc_ms} ms of runc");
+    assert!(cpu_ms <= 60, "{cpu_ms} ms of CPU leave too little of one second at 0.1 CPU for runc");
     let rss_kib = status_kib(container.pid(), "VmRSS:");
     println!("resident when idle: {rss_kib} KiB");
     assert!(rss_kib <= 16 << 10, "{rss_kib} KiB when idle");

@@ -66,6 +66,8 @@ fn sustains_60_mb_per_second_within_64_mib_of_memory() {
     let broker = Container::run(image, &ContainerSpec { options: &options, environment: &environment, command: &[] });
     broker.wait_for(READY);
     let cgroup = memory_cgroup(broker.pid());
+    // The consumer's pattern would not find topics that are created after its start.
+    (0..PRODUCERS).for_each(|number| drop(broker.sh(&format!("ottla topic create load-{number} --partitions 1"))));
     let records = BYTES_PER_SECOND * seconds / RECORD_BYTES / PRODUCERS;
     let producers: Vec<Sidecar<'_>> = (0..PRODUCERS).map(|number| producer(&broker, image, number, records)).collect();
     let consumer = broker.run_sidecar(
@@ -100,6 +102,7 @@ fn sustains_60_mb_per_second_within_64_mib_of_memory() {
     );
     println!("read meanwhile: {}", read.trim());
     assert_eq!(oom_kills(&cgroup), 0);
+    assert!(!read.contains("Exiting before"), "the consumer did not read its share");
     assert!(broker.is_running() && broker.inspect("{{.State.OOMKilled}}") == "false");
     let achieved = (rate * f64::from(1 << 20)) as u64;
     assert!(achieved >= BYTES_PER_SECOND * MIN_LOAD_PERCENT / 100, "only {rate:.1} MiB/s were achieved");
