@@ -76,7 +76,9 @@ impl Damage {
             }
             Damage::TornBatch => {
                 let mut whole = batch(next_offset(&dir), &garbage);
-                let torn = random.usize(LAST_OFFSET_DELTA_POSITION..whole.len());
+                // A batch ends with zeros, so a tear among those would leave it whole.
+                let last_nonzero = whole.iter().rposition(|byte| *byte != 0).unwrap();
+                let torn = random.usize(LAST_OFFSET_DELTA_POSITION..=last_nonzero);
                 whole[torn..].fill(0);
                 append_to_last_segment(&dir, &whole);
             }
