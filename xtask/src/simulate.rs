@@ -6,7 +6,7 @@ use crate::{paths, process};
 /// simulator seed tokio's scheduler, so that a seed replays exactly.
 const RUSTFLAGS: &str = "--cfg simulation --cfg tokio_unstable";
 /// Optimizing these packages takes minutes, and the simulation spends almost no time in them.
-const UNOPTIMIZED_PACKAGES: [&str; 10] = [
+const UNOPTIMIZED_PACKAGES: [&str; 11] = [
     "chrono",
     "clap_builder",
     "hyper",
@@ -15,6 +15,7 @@ const UNOPTIMIZED_PACKAGES: [&str; 10] = [
     "rustix",
     "rustls",
     "rustls-webpki",
+    "state",
     "storage",
     "zstd-sys",
 ];
