@@ -143,6 +143,8 @@ impl Tails {
                 }
                 Err(BackupError::Interrupted(_)) if is_deleted(uploader, &end) => {}
                 Err(BackupError::Unreadable(_)) if may_be_partial => {
+                    // Retention must keep waiting for these records.
+                    end.partition.on_restore_point_started(false);
                     points.push(end.without_tail(uploader, Coverage::Incomplete));
                 }
                 Err(error) => return Err(error),
