@@ -43,7 +43,7 @@ impl Activity {
             Activity::Audit => backup_summary::INCOMPLETE_POINT,
             Activity::PrefixCheck => "the bucket's prefix also holds the backup of another cluster",
             Activity::PartialPoint => backup_summary::PARTIAL_POINT,
-            Activity::TierRepair => "cannot check tiered storage or replace its lost objects",
+            Activity::TierRepair => backup_summary::UNCHECKED_TIERED_STORAGE,
             Activity::BranchCheck => backup_summary::BRANCHED_HISTORY,
             Activity::StaleGenerationCheck => backup_summary::STALE_GENERATION,
         }

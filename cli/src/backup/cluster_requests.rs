@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use archive::format_time;
 use clap::Args;
-use client::health::backup_summary::{INCOMPLETE_POINT, PARTIAL_POINT};
+use client::health::backup_summary::{INCOMPLETE_POINT, PARTIAL_POINT, UNCHECKED_TIERED_STORAGE};
 use client::{ClientError, Cluster, Connection};
 use protocol::ErrorCode;
 use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
@@ -92,7 +92,11 @@ pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
     let after = wait.run(cluster, &args.wait).await?;
     // That answer may have collected the problems just before the point was completed.
     let problems = enabled_status(cluster).await?.problems;
-    let is_lacking = |problem: &&BackupProblem| [INCOMPLETE_POINT, PARTIAL_POINT].contains(&problem.summary.as_str());
+    let is_lacking = |problem: &&BackupProblem| match problem.summary.as_str() {
+        INCOMPLETE_POINT | PARTIAL_POINT => true,
+        UNCHECKED_TIERED_STORAGE => args.full,
+        _ => false,
+    };
     if let Some(BackupProblem { summary, detail, .. }) = problems.iter().find(is_lacking) {
         return Err(Failure::Input(format!("{summary}\n  {detail}")));
     }
@@ -131,7 +135,7 @@ pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) ->
     // Deleting the topic also ends its restore.
     cluster.topic(name).await?;
     eprintln!("restored topic {name}");
-    // A user who may not read the topic's settings still has the broker's log.
+    // This fails without DescribeConfigs on the topic. The broker logs the hold too.
     let overrides = topic_overrides(cluster, name).await.unwrap_or_default();
     let is_future = |time: &&String| archive::parse_time(time).is_ok_and(|time_ms| time_ms > before.now_ms);
     if let Some(until) = overrides.get(HOLD_KEY).and_then(Option::as_ref).filter(is_future) {

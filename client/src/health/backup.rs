@@ -13,6 +13,7 @@ const GRACE_MS: i64 = 60_000;
 pub mod summary {
     pub const INCOMPLETE_POINT: &str = "the newest restore point is incomplete";
     pub const PARTIAL_POINT: &str = "the newest restore point lacks unavailable partitions";
+    pub const UNCHECKED_TIERED_STORAGE: &str = "cannot check tiered storage or replace its lost objects";
     pub const BRANCHED_HISTORY: &str = "ottla.restore=latest would not restore this cluster";
     pub const STALE_GENERATION: &str = "an old generation keeps records beyond the backup's retention";
     pub const RETENTION_HOLD: &str = "restored records are past their retention, and will expire when their hold ends";
