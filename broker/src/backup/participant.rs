@@ -116,13 +116,14 @@ impl Participant {
                 let is_leader = |end: &PartitionEnd| end.partition.leader_epoch() == end.leader_epoch;
                 let is_paused = attempt.pause.take().is_some_and(|pause| pause.is_valid());
                 if !is_paused && may_be_partial {
+                    // The point then lacks the transaction coordinators, which makes it partial.
                     attempt.ends.retain(|end| end.partition.is_backed_up());
-                }
-                if !is_paused && !may_be_partial {
+                } else if !is_paused {
                     return Err(
                         self.interrupted("timed out while commits were paused; check the disks and the network")
                     );
-                } else if !self.uploader.cluster.partitions().has_lease() || !attempt.ends.iter().all(is_leader) {
+                }
+                if !self.uploader.cluster.partitions().has_lease() || !attempt.ends.iter().all(is_leader) {
                     return Err(self.interrupted("lost a leadership"));
                 }
                 let noted = attempt.ends.iter().map(|end| (end.partition.id(), end.leader_epoch)).collect();

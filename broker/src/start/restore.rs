@@ -37,12 +37,13 @@ pub(super) async fn open_bucket(
     Ok(remote)
 }
 
-/// Remembers that a node with a new data directory expects a restore. Blocks on I/O.
+/// Remembers that a node with a new data directory expects a restore.
 pub(super) fn note_pending(config: &BrokerConfig) -> io::Result<()> {
     if config.backup.restore_time_ms.is_none() || config.roles() == Roles::Controller {
         return Ok(());
     }
-    file_io::write_file(&OsDisk, &config.data_dir().join(PENDING_FILE), b"This node was started to restore a backup.\n")
+    let path = config.data_dir().join(PENDING_FILE);
+    blocking(|| file_io::write_file(&OsDisk, &path, b"This node was started to restore a backup.\n"))
 }
 
 /// Returns when no restore keeps the broker from serving clients.
