@@ -121,3 +121,15 @@ async fn nothing_is_evicted_while_the_buckets_volume_is_unmounted() {
     await_eviction(&broker.address, "events");
     assert_records(&cluster, "events", 0..20).await;
 }
+
+#[tokio::test]
+async fn a_full_backup_fails_if_it_cannot_replace_a_corrupt_object() {
+    let (store, url) = store();
+    let (broker, _) = start_with_both_copies(&url, &[]).await;
+    let mut flipped = store.object(&first_slice(&store)).unwrap();
+    flipped[1000] ^= 1;
+    store.set_object(&first_slice(&store), flipped);
+    let segment = std::fs::File::options().write(true).open(broker.data_dir().join(format!("events-0/{:020}.log", 0)));
+    std::os::unix::fs::FileExt::write_all_at(&segment.unwrap(), b"damage", 1000).unwrap();
+    assert_fails(&broker.address, "backup now --full", "ottla: cannot check tiered storage");
+}
