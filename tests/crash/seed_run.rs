@@ -1,8 +1,7 @@
 //! One seeded run: a data directory, its clients and a broker that is repeatedly killed and restarted.
 
-use std::net::TcpListener;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -12,6 +11,7 @@ use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
 use test_support::journal_power_loss::erase_journaled_records;
 use test_support::partition_reader::read_partition;
+use test_support::ports::free_port;
 use test_support::topics::create_topic;
 
 use crate::clients::{ClientContext, GROUP, LOAD_TOPIC, Member, PARTITIONS, Writer, delete_records};
@@ -289,16 +289,4 @@ async fn create_load_topic(cluster: &Cluster, retention_bytes: Option<usize>, sh
 pub(crate) async fn await_writes_accepted(broker: &BrokerProcess) {
     let connection = Connection::connect(&broker.address, "crash").await.unwrap();
     connection.send(&CreateTopicsRequest::default()).await.unwrap();
-}
-
-/// Returns a free port below the ephemeral range, so that the broker can keep it across restarts.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = 10_000 + (std::process::id() % 200) as u16 * 100;
-    loop {
-        let port = first + NEXT.fetch_add(1, Ordering::Relaxed) % 2000;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
 }

@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 use command_lines::Step;
 use group_members::Members;
 use tempfile::TempDir;
+use test_support::ports::free_address;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::tool_broker::ToolBroker;
 
@@ -236,7 +237,7 @@ fn baseline_startup() -> Duration {
 fn kafka_server_start_and_cub_kafka_ready_work_together() {
     let directory = tempfile::tempdir().unwrap();
     // Find a free port by binding it and closing it again.
-    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = free_address();
     let file = directory.path().join("server.properties");
     let settings =
         format!("listeners=PLAINTEXT://{address}\nlog.dirs={}\nnum.partitions=2\n", directory.path().display());
@@ -261,13 +262,13 @@ fn wrong_dynamic_advertised_listener_can_be_deleted() {
     let broker = ToolBroker::start(&["broker"]);
     let run = |name: &str, arguments: &str| run_tool(name, &command_lines::split_args(arguments, &broker.address), "");
     // Find an unused port by binding it and closing it again.
-    let unused_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let unused_address = free_address();
     let alter = "@ --alter --entity-type brokers --entity-name 1";
     let output =
         run("kafka-configs", &format!("{alter} --add-config advertised.listeners=PLAINTEXT://{unused_address}"));
     assert_eq!(output.code, 0, "{output:?}");
     let output = run("kafka-configs", "@ --describe --entity-type brokers --entity-name 1");
-    assert!(output.stdout.contains(&unused_address.to_string()), "{output:?}");
+    assert!(output.stdout.contains(&unused_address), "{output:?}");
     let output = run("kafka-configs", &format!("{alter} --delete-config advertised.listeners"));
     assert_eq!(output.code, 0, "{output:?}");
     assert_eq!(run("kafka-topics", "@ --create --topic t").code, 0);

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use test_support::ports::free_address;
 use test_support::binary_under_test::ottla;
 
 use super::{KillOnDrop, ToolOutput, command_lines, run_tool};
@@ -13,7 +14,7 @@ const CLUSTER_ID: &str = "+9/Ax6o1SkSd+2Hn/2Zq3A==";
 fn write_properties(directory: &Path, node_id: i32) -> String {
     let file = directory.join("server.properties");
     // Find a free port by binding it and closing it again.
-    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = free_address();
     let settings = format!(
         "process.roles=broker,controller\nnode.id={node_id}\ncontroller.quorum.bootstrap.servers=localhost:9093\n\
          listeners=PLAINTEXT://{address},CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\nlog.dirs={}\n\

@@ -1,8 +1,8 @@
 //! Bounded reads, units in arguments, and discovery of the Schema Registry.
 
-use std::net::TcpListener;
 
 use serde_json::{Value, json};
+use test_support::ports::free_address;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::BrokerProcess;
 use test_support::tool_broker::ToolBroker;
@@ -58,11 +58,6 @@ fn arguments_take_durations_and_sizes() {
     broker.run(&split_args("quota set --user a producer-byte-rate=1MiB"));
     assert!(broker.run(&split_args("quota ls")).contains("producer-byte-rate=1048576"));
     broker.run(&split_args("consume t --timeout 100ms"));
-}
-
-/// Returns an address whose port was free a moment ago.
-fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
 /// Starts a broker with the given `ottla.registry.listener`. `ToolBroker` cannot be used, because it overrides that

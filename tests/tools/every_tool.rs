@@ -5,6 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use test_support::ports::free_address;
 use test_support::binary_under_test::{interrupt, ottla, run_to_completion};
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
@@ -257,7 +258,7 @@ fn group_members_share_partitions_and_commit_offsets() {
 #[test]
 fn unreachable_broker_is_named_and_bad_usage_exits_with_2() {
     // Find a free port by binding it and closing it again.
-    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let address = free_address();
     let mut command = ottla();
     command.args(["topic", "list", "-b", &address]);
     let output = run_to_completion(command, "");

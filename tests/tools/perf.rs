@@ -4,6 +4,7 @@ use std::process::{Output, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
+use test_support::ports::free_address;
 use test_support::binary_under_test::{interrupt, ottla};
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
@@ -166,7 +167,7 @@ fn invalid_options_fail_with_a_remedy() {
         assert!(output.status.code() == Some(1) && stderr.contains(remedy), "{args}: {stderr}");
     }
     // Find a free port by binding it and closing it again.
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let free = free_address();
     let output = ottla().args(["perf", "produce", "-b", &free]).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.contains(&free) && stderr.contains("start a broker with `ottla`"), "{stderr}");

@@ -1,7 +1,6 @@
 //! Tests of inter-broker authentication with the cluster secret and with certificates from a shared CA.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::Path;
 
 use broker::RunningBroker;
@@ -14,6 +13,8 @@ use protocol::messages::{CreateTopicsRequest, MetadataRequest, ProduceRequest};
 use protocol::records::BatchBuilder;
 use protocol::wire::Records;
 use security::{CertificateAuthority, ClientSecurity};
+use test_support::ports::free_port;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::fixture::{PASSWORD, TIMEOUT, USER, store_settings, write_certificate};
@@ -21,17 +22,11 @@ use crate::fixture::{PASSWORD, TIMEOUT, USER, store_settings, write_certificate}
 const NODES: usize = 3;
 const ACKS_ALL: i16 = -1;
 
-/// Returns `count` ports that are currently free.
-fn free_ports(count: usize) -> Vec<u16> {
-    let sockets: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect()
-}
-
 async fn start_cluster(dir: &Path, ca: &CertificateAuthority, settings: &[&str]) -> Vec<RunningBroker> {
-    let (client_ports, controller_ports) = (free_ports(NODES), free_ports(NODES));
+    let (client_ports, controller_ports) = ([(); NODES].map(|()| free_port()), [(); NODES].map(|()| free_port()));
     let voters: Vec<String> =
         controller_ports.iter().enumerate().map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
-    let mut starting = Vec::new();
+    let mut starting = JoinSet::new();
     for id in 0..NODES {
         let dir = dir.join(id.to_string());
         std::fs::create_dir(&dir).unwrap();
@@ -55,11 +50,12 @@ async fn start_cluster(dir: &Path, ca: &CertificateAuthority, settings: &[&str])
         set.extend(store_settings(&dir).iter().map(|(key, value)| format!("{key}={value}")));
         set.extend(settings.iter().map(ToString::to_string));
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
-        starting.push(tokio::spawn(broker::start(source)));
+        starting.spawn(broker::start(source));
     }
     let mut running = Vec::new();
-    for starting in starting {
-        running.push(starting.await.unwrap().unwrap());
+    // Take the nodes as they finish. If one fails, the others wait for it forever.
+    while let Some(started) = timeout(TIMEOUT, starting.join_next()).await.expect("the cluster did not form") {
+        running.push(started.unwrap().unwrap());
     }
     running
 }
@@ -115,6 +111,6 @@ async fn brokers_authenticate_with_cluster_secret_and_replicate() {
     };
     assert_eq!(timeout(TIMEOUT, committed).await.unwrap(), ErrorCode::NONE);
     for broker in running {
-        broker.stop().await.unwrap();
+        timeout(TIMEOUT, broker.stop()).await.expect("a broker did not stop").unwrap();
     }
 }

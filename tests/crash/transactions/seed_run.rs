@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
+use test_support::ports::free_port;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::journal_power_loss::erase_journaled_records;
 use test_support::topics::create_topic;
@@ -22,7 +23,7 @@ use super::pipeline::{self, INPUT_TOPIC, OUTPUT_PARTITIONS, OUTPUT_TOPIC};
 use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig};
 use super::stats::RunStats;
 use crate::crash_damage::Damage;
-use crate::seed_run::{assert_no_errors_logged, await_writes_accepted, free_port};
+use crate::seed_run::{assert_no_errors_logged, await_writes_accepted};
 
 const APPENDERS: u32 = 3;
 const READERS: u32 = 2;

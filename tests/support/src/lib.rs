@@ -40,6 +40,7 @@ pub mod log_fixture;
 pub mod mock_http;
 #[cfg(feature = "process")]
 pub mod partition_reader;
+pub mod ports;
 pub mod seeds;
 #[cfg(feature = "process")]
 pub mod streams_member;
