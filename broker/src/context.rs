@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use protocol::Uuid;
@@ -97,6 +98,8 @@ pub(crate) struct ConnectionInfo {
     client_instance_id: OnceLock<Uuid>,
     /// Set once the client opens a share session.
     pub(crate) share_sessions: OnceLock<ConnectionSessions>,
+    /// How often all buffered responses have been written to the socket.
+    pub(crate) output_drains: Arc<AtomicU64>,
 }
 
 impl ConnectionInfo {
@@ -119,6 +122,7 @@ impl ConnectionInfo {
             throttle: Arc::default(),
             client_instance_id: OnceLock::new(),
             share_sessions: OnceLock::new(),
+            output_drains: Arc::default(),
         }
     }
 

@@ -42,7 +42,7 @@ use crate::partition::{
 };
 use crate::replication;
 use crate::server::{self, BoundListener};
-use crate::share::resume_dead_letters;
+use crate::share::{monitor_queues, resume_dead_letters};
 use ports::{bind_all, bind_controllers, reject_connections};
 use registration::{bootstrap_address, register};
 use standalone_or_cluster::StartupMode;
@@ -325,6 +325,7 @@ async fn join_cluster(
     broker.transactions().start_existing();
     broker.share_partitions().coordinators().spawn_cleanup();
     tokio::spawn(resume_dead_letters(Arc::clone(broker.share_partitions()), stopped.clone()));
+    tokio::spawn(monitor_queues(Arc::clone(broker.share_partitions()), Arc::clone(broker.groups()), stopped.clone()));
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
         spawn_cluster_tasks(&broker, &cluster, stopped);

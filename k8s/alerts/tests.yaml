@@ -335,6 +335,31 @@ tests:
       - eval_time: 110m
         alertname: KafkaConsumerLagOld
         exp_alerts: []
+  - name: OttlaShareGroupStalled
+    interval: 1m
+    input_series:
+      - series: 'ottla_share_group_stalled_seconds{group="g"}'
+        values: '0x29 0+60x29 0x59'
+    alert_rule_test:
+      # healthy
+      - eval_time: 25m
+        alertname: OttlaShareGroupStalled
+        exp_alerts: []
+      # pending
+      - eval_time: 36m
+        alertname: OttlaShareGroupStalled
+        exp_alerts: []
+      # firing
+      - eval_time: 58m
+        alertname: OttlaShareGroupStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, group: g }
+            exp_annotations:
+              summary: 'A share group has finished no record of a partition with lag for five minutes. Run ottla doctor.'
+      # resolved
+      - eval_time: 110m
+        alertname: OttlaShareGroupStalled
+        exp_alerts: []
   - name: KafkaProducerLatencyHigh
     interval: 1m
     input_series:

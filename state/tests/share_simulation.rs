@@ -1,6 +1,6 @@
 //! Seeded simulation of one share partition with its coordinator, checked against a model of every offset.
 //!
-//! Members acquire, accept, release, reject and renew records, disconnect, and let locks expire. The log has compaction
+//! Members acquire, accept, release, reject and renew records, miss responses, disconnect, and let locks expire. The log has compaction
 //! gaps, aborted batches and a moving start. Writes to the coordinator are delayed, repeated and lost, and the leader and
 //! the coordinator fail over. No record may be held by two members, no confirmed record may be delivered again, and
 //! every record must end up finished for a reason that the model knows. In half of the schedules the group has a
@@ -41,7 +41,9 @@ event_counts!(Outcome {
     stale_acknowledgements,
     exhausted,
     dead_letters,
-    resumed_dead_letters
+    resumed_dead_letters,
+    withdrawals,
+    updates
 });
 
 /// A write on its way to the coordinator, with the records that had been acknowledged when it was taken, and the leader's
@@ -115,6 +117,7 @@ impl World {
         let mut output = self.coordinator.handle(Now::default(), ReplyTo(0), ShareRequest::Partition(key, operation));
         for record in output.records {
             self.coordinator.apply(&record);
+            self.outcome.updates += u64::from(matches!(record, ShareStateRecord::Update(..)));
             let (key, value) = record.encode();
             self.coordinator_log.push(ShareStateRecord::decode(&key, value.as_deref()).unwrap());
         }
@@ -123,10 +126,15 @@ impl World {
     }
 
     fn fail_over(&mut self) {
+        let before = self.execute(ShareOperation::Describe);
         self.coordinator = ShareCoordinator::default();
-        // Compaction may have removed any older snapshots.
-        let first = self.rng.usize(..self.coordinator_log.len().max(1));
-        self.coordinator_log.iter().skip(first).for_each(|record| self.coordinator.apply(record));
+        // Compaction may have removed any record whose key occurs again.
+        let mut later_keys = BTreeSet::new();
+        self.coordinator_log.reverse();
+        self.coordinator_log.retain(|record| later_keys.insert(record.encode().0) || self.rng.bool());
+        self.coordinator_log.reverse();
+        self.coordinator_log.iter().for_each(|record| self.coordinator.apply(record));
+        assert_eq!(self.execute(ShareOperation::Describe), before, "the compacted log has the same state");
         self.leader_epoch += 1;
         let (leader_epoch, log_end_offset) = (self.leader_epoch, self.log_end_offset);
         let loaded = self.execute(ShareOperation::Load { leader_epoch, start_offset: 0, log_end_offset }).unwrap();
@@ -149,7 +157,7 @@ impl World {
             && self.log.iter().any(|batch| batch.is_deliverable && batch.offsets.contains(&offset))
     }
 
-    fn acquire(&mut self, member: &'static str) {
+    fn acquire(&mut self, member: &'static str, is_sent: bool) {
         self.leader.skip_to(self.log_start_offset);
         let Some(offset) = self.leader.next_offset() else { return };
         let (member_id, max_records, is_record_limit) = (Arc::from(member), self.rng.i64(1..15), self.rng.bool());
@@ -158,6 +166,10 @@ impl World {
         let acquired = self.leader.acquire(self.now_ms, &request, offset, read);
         let count: i64 = acquired.iter().map(|range| range.offsets.end - range.offsets.start).sum();
         assert!(!is_record_limit || count <= max_records, "{count} records exceed the limit of {max_records}");
+        if !is_sent {
+            self.outcome.withdrawals += count.unsigned_abs();
+            return self.leader.withdraw(member, &acquired);
+        }
         for range in acquired {
             assert!(range.delivery_count <= LIMITS.delivery_count, "{range:?}");
             for offset in range.offsets {
@@ -272,7 +284,8 @@ impl World {
         let member = self.rng.choice(MEMBERS).unwrap();
         match self.rng.u8(..115) {
             0..8 => self.append(),
-            8..35 => self.acquire(member),
+            8..32 => self.acquire(member, true),
+            32..35 => self.acquire(member, false),
             35..70 => {
                 let locks: Vec<_> = self.locks.iter().map(|(offset, (holder, _))| (*offset, *holder)).collect();
                 let (offset, holder) = self.rng.choice(locks).unwrap_or((self.log_end_offset, member));
@@ -306,7 +319,7 @@ impl World {
                 self.save();
                 self.write_dead_letters(true);
             }
-            self.acquire("a");
+            self.acquire("a", true);
             for offset in std::mem::take(&mut self.locks).into_keys() {
                 let accept = Acknowledgement { offsets: offset..offset + 1, kind: AcknowledgeType::Accept };
                 self.leader.acknowledge(self.now_ms, "a", &[accept]).unwrap();
@@ -344,8 +357,9 @@ fn each_record_has_one_holder_and_none_is_lost() {
             total.exhausted,
             total.dead_letters,
             total.resumed_dead_letters,
+            total.withdrawals,
         ];
-        assert!(counts.iter().all(|count| *count > runs), "{total:?}");
+        assert!(counts.iter().all(|count| *count > runs) && total.updates > runs / 10, "{total:?}");
     }
 }
 
@@ -410,4 +424,32 @@ fn a_rejection_at_the_last_delivery_is_reported_as_a_rejection() {
     let stored: Vec<_> =
         partition.state().batches().iter().map(|batch| (batch.last_offset, batch.delivery_state)).collect();
     assert_eq!(stored, [(1, 3)], "Kafka's state for archiving records");
+}
+
+#[test]
+fn updates_of_a_fragmented_state_survive_compaction_and_are_deleted_with_it() {
+    const RECORDS: i64 = 1_200;
+    let mut world = World::new(1);
+    world.limits.window_records = RECORDS;
+    (world.log, world.log_end_offset) = (vec![LogBatch { offsets: 0..RECORDS, is_deliverable: true }], RECORDS);
+    let mut offsets: Vec<i64> = (1..RECORDS).collect();
+    world.rng.shuffle(&mut offsets);
+    for round in offsets.chunks(150) {
+        world.fail_over();
+        let request =
+            AcquireRequest { member_id: &"a".into(), max_records: RECORDS, is_record_limit: true, range_records: 1 };
+        world.leader.acquire(0, &request, 0, world.log.clone());
+        for offset in round {
+            let accept = Acknowledgement { offsets: *offset..offset + 1, kind: AcknowledgeType::Accept };
+            world.leader.acknowledge(0, "a", &[accept]).unwrap();
+            world.save();
+        }
+    }
+    assert!(world.outcome.updates > 1_000, "{:?}", world.outcome);
+    assert_eq!(world.execute(ShareOperation::Describe).unwrap().delivery.finished_count(), RECORDS - 1);
+
+    world.execute(ShareOperation::Delete).unwrap();
+    let last_values: BTreeMap<_, _> = world.coordinator_log.iter().map(ShareStateRecord::encode).collect();
+    assert!(last_values.len() > 100 && last_values.values().all(Option::is_none));
+    assert_eq!(world.coordinator.footprint().total_bytes, 0);
 }

@@ -25,8 +25,8 @@ use std::time::{Duration, Instant};
 use command_lines::Step;
 use group_members::Members;
 use tempfile::TempDir;
-use test_support::ports::free_address;
 use test_support::binary_under_test::{ottla, run_to_completion};
+use test_support::ports::free_address;
 use test_support::tool_broker::ToolBroker;
 
 /// A tool's exit code and output.

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use test_support::ports::free_address;
 use test_support::binary_under_test::ottla;
+use test_support::ports::free_address;
 
 use super::{KillOnDrop, ToolOutput, command_lines, run_tool};
 

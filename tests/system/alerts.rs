@@ -31,6 +31,8 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     let bucket = format!("ottla.bucket=file://{}", directory.path().display());
     let broker = BrokerProcess::start(&[listeners, &bucket, "ottla.users=alice:a-secret", "authorizer.class.name="]);
     let _activity = generate_activity(&broker).await;
+    crate::share_groups::run(&broker, "topic create jobs --partitions 1").unwrap();
+    crate::share_groups::run(&broker, "group reset queue --share --topic jobs --to earliest").unwrap();
     let exposed = exposed(&scrape(&broker));
     let rules = read_alerts_file("rules.yaml");
     let wanted: BTreeSet<String> =

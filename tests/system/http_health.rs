@@ -5,10 +5,10 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use test_support::ports::free_port;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::{exchange, get};
+use test_support::ports::free_port;
 
 #[test]
 fn running_broker_reports_live_ready_and_version() {

@@ -13,7 +13,7 @@ use test_support::http_client::get;
 use test_support::topics::{create_topic, record};
 
 use crate::share_groups::{configure, deliveries, describe, join, run, start, start_with, take, until_equal};
-use crate::share_limits::Member;
+use crate::share_member::Member;
 
 const QUEUE: &str = "dlq.jobs";
 const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
@@ -83,8 +83,12 @@ async fn rejected_and_exhausted_records_get_kafkas_headers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_wait_for_a_usable_topic_and_each_problem_is_logged_once() {
-    let (broker, cluster) = start(2).await;
+    let (broker, _) = start_with(2, &["errors.deadletterqueue.topic.name.prefix=un"]).await;
     configure(&broker, "errors.deadletterqueue.topic.name=unprefixed");
+    // A name that was valid when it was set does not block changes of other settings.
+    let broker = broker.restart_with(&["errors.deadletterqueue.topic.name.prefix=dlq."]);
+    configure(&broker, "share.delivery.count.limit=3");
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let mut consumer = join(&cluster).await;
     for record in take(&mut consumer, 2).await {
         consumer.acknowledge(&record, AcknowledgeType::Reject);

@@ -15,7 +15,7 @@ use test_support::http_client::{get, send};
 use test_support::topics::{create_topic, now_ms, record, record_of_size};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
-use crate::share_limits::{Member, acquired_count};
+use crate::share_member::{Member, acquired_count};
 
 const SETTINGS: &[&str] = &[
     "offsets.topic.num.partitions=2",

@@ -1,63 +1,13 @@
 //! The limits of share groups: group size, sessions, member expiry, quotas and memory.
 
-use client::{Acks, Cluster, Connection, Producer};
-use protocol::messages::share_fetch::{FetchPartition, FetchTopic};
-use protocol::messages::{ShareFetchRequest, ShareFetchResponse, ShareGroupHeartbeatRequest};
+use client::{Acks, Producer};
+use protocol::ErrorCode;
 use protocol::records::Codec;
-use protocol::{ErrorCode, Uuid};
 use serde_json::json;
-use test_support::broker_process::BrokerProcess;
 use test_support::topics::{create_topic, record, record_of_size};
 
 use crate::share_groups::{configure, describe, run, start, start_with, until_equal};
-
-/// A member that sends only the requests that a test asks for.
-pub(crate) struct Member {
-    connection: Connection,
-    id: String,
-    topic_id: Uuid,
-    session_epoch: i32,
-}
-
-impl Member {
-    pub(crate) async fn new(broker: &BrokerProcess, cluster: &Cluster, topic: &str, id: &str) -> Member {
-        let connection = Connection::connect(&broker.address, id).await.unwrap();
-        Member { connection, id: id.into(), topic_id: cluster.topic(topic).await.unwrap().id, session_epoch: 0 }
-    }
-
-    async fn heartbeat(&self, member_epoch: i32) -> ErrorCode {
-        let request = ShareGroupHeartbeatRequest {
-            group_id: "workers".into(),
-            member_id: self.id.clone(),
-            member_epoch,
-            subscribed_topic_names: Some(vec!["jobs".into()]),
-            ..Default::default()
-        };
-        self.connection.send(&request).await.unwrap().error_code
-    }
-
-    pub(crate) async fn fetch(&mut self, partition_index: i32, max_wait_ms: i32) -> ShareFetchResponse {
-        let partitions = vec![FetchPartition { partition_index, ..Default::default() }];
-        let request = ShareFetchRequest {
-            group_id: Some("workers".into()),
-            member_id: Some(self.id.clone()),
-            share_session_epoch: self.session_epoch,
-            max_wait_ms,
-            max_bytes: 1 << 20,
-            max_records: 10_000,
-            topics: vec![FetchTopic { topic_id: self.topic_id, partitions }],
-            ..Default::default()
-        };
-        let response = self.connection.send(&request).await.unwrap();
-        self.session_epoch += i32::from(response.error_code.is_none());
-        response
-    }
-}
-
-pub(crate) fn acquired_count(response: &ShareFetchResponse) -> i64 {
-    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-    partitions.flat_map(|data| &data.acquired_records).map(|range| range.last_offset - range.first_offset + 1).sum()
-}
+use crate::share_member::{Member, acquired_count};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_group_admits_a_member_once_another_has_expired() {

@@ -1,10 +1,9 @@
 //! Bounded reads, units in arguments, and discovery of the Schema Registry.
 
-
 use serde_json::{Value, json};
-use test_support::ports::free_address;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::BrokerProcess;
+use test_support::ports::free_address;
 use test_support::tool_broker::ToolBroker;
 
 fn split_args(line: &str) -> Vec<&str> {

@@ -5,8 +5,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use serde_json::{Value, json};
-use test_support::ports::free_address;
 use test_support::binary_under_test::{interrupt, ottla, run_to_completion};
+use test_support::ports::free_address;
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 /// The consumer's `--timeout-ms`: it exits after this long without records. The broker responds to a fetch within half

@@ -4,8 +4,8 @@ use std::process::{Output, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
-use test_support::ports::free_address;
 use test_support::binary_under_test::{interrupt, ottla};
+use test_support::ports::free_address;
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 fn perf(broker: &ToolBroker, args: &str) -> Output {

@@ -14,8 +14,8 @@ use tracing::{info, warn};
 use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_cleanup_policy};
 use super::{Cluster, new_id};
 use crate::config::{
-    BrokerConfig, BrokerConfigChange, InitialTopic, StateTopicConfig, no_effect_changes, validate_group_configs,
-    validate_tiering_change, validate_topic_configs,
+    BrokerConfig, BrokerConfigChange, DeadLetterQueue, InitialTopic, StateTopicConfig, check_dead_letter_topic,
+    no_effect_changes, validate_group_configs, validate_tiering_change, validate_topic_configs,
 };
 use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
@@ -213,7 +213,10 @@ impl Cluster {
                 BrokerConfigChange { config: &self.config(), image: &image, resource, configs: &new_configs }
                     .validate()?;
             }
-            ConfigResource::Group(_) => validate_group_configs(&self.config(), &new_configs)?,
+            ConfigResource::Group(group_id) => {
+                validate_group_configs(&self.config(), &new_configs)?;
+                check_dead_letter_topic(&self.config().share, DeadLetterQueue::of(&image, group_id), &new_configs)?;
+            }
             ConfigResource::ClientMetrics(_) => {
                 Subscription::parse(&new_configs)?;
             }

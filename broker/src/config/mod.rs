@@ -24,10 +24,10 @@ pub(crate) use checks::controller_access::ControllerAccess;
 pub(crate) use dynamic::client_metrics::{describe_client_metrics, validate_client_metrics};
 pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_clock_problem, describe_default_broker, describe_new_topic,
-    describe_topic,
+    describe_topic, describe_warning,
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
-pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings};
+pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings, check_dead_letter_topic};
 pub(crate) use dynamic::streams_group::streams_settings;
 pub(crate) use dynamic::tiered_topic::validate_tiering_change;
 pub(crate) use dynamic::validate::{

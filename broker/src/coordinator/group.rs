@@ -5,14 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 use re2::Pattern;
-use state::cluster::{Image, OFFSETS_TOPIC};
+use state::cluster::{ApiError, Image, OFFSETS_TOPIC};
 use state::group::{
-    GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, RebalanceEvent, RebalanceStage, TopicMatcher,
+    GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, RebalanceEvent, RebalanceStage, ShareGroup,
+    ShareGroupOperation, TopicMatcher,
 };
 use storage::TxnMarker;
 use tracing::info;
 
-use super::coordinators::{Coordinators, partition_index_for_id};
+use super::coordinators::{Coordinators, expect_response, partition_index_for_id};
 use super::handle::{CoordinatorResponseFuture, TransactionalRequest};
 use super::loading::{LoadTimes, RecordCodec};
 use super::runtime::{self, PartitionLeadership};
@@ -83,6 +84,21 @@ impl GroupCoordinators {
     ) -> Result<CoordinatorResponseFuture<GroupResponse>, ErrorCode> {
         let topic = self.coordinators.topic().await?;
         Ok(self.coordinators.for_id(&topic, group_id)?.submit(request).await)
+    }
+
+    /// Runs an operation on a share group, whose coordinator must be on this broker.
+    ///
+    /// # Errors
+    /// The operation's refusal, or as [`GroupCoordinators::submit`].
+    pub(crate) async fn operate_share_group(
+        &self,
+        group_id: &str,
+        operation: ShareGroupOperation,
+    ) -> Result<ShareGroup, ApiError> {
+        let request = GroupRequest::ShareGroup(group_id.to_owned(), operation);
+        let response =
+            async { expect_response!(self.submit(group_id, request).await?.await, GroupResponse::ShareGroup) };
+        response.await.map_err(|code: ErrorCode| ApiError::new(code, code.default_message()))?
     }
 
     /// Submits a request about `group_id` whose records are part of a transaction.

@@ -23,6 +23,7 @@ use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::{Cluster, LatencyClass};
 use crate::memory::StateKind;
+use crate::partition::PartitionKey;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// How many operations of one administrative request run at a time.
@@ -34,6 +35,9 @@ const WRITE: i8 = 1;
 const RESET: i8 = 2;
 const DESCRIBE: i8 = 3;
 const DELETE: i8 = 4;
+/// The log end offset that turns a `LOAD` into `ShareOperation::Start`. A coordinator of an earlier release takes it for
+/// a load in the first leader epoch, which has the same effect.
+const NO_LOG_END: i64 = i64::MAX;
 
 struct ShareRecordCodec;
 
@@ -87,15 +91,18 @@ impl ShareCoordinators {
         timeout_at(deadline, attempts).await.unwrap_or(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))
     }
 
-    /// Runs several operations concurrently, and returns their results in order.
+    /// Runs operations on several of a group's partitions concurrently, and returns their results in order.
     pub(crate) async fn execute_all(
         self: &Arc<Self>,
-        operations: Vec<(SharePartitionKey, ShareOperation)>,
+        group_id: &str,
+        operations: Vec<(PartitionKey, ShareOperation)>,
     ) -> Vec<Result<StoredState, ErrorCode>> {
         let mut results = vec![Err(ErrorCode::COORDINATOR_NOT_AVAILABLE); operations.len()];
         let (mut waiting, mut running) = (operations.into_iter().enumerate(), JoinSet::new());
         loop {
-            for (index, (key, operation)) in waiting.by_ref().take(CONCURRENT_OPERATIONS - running.len()) {
+            let next = waiting.by_ref().take(CONCURRENT_OPERATIONS - running.len());
+            for (index, ((topic_id, partition), operation)) in next {
+                let key = SharePartitionKey { group_id: group_id.to_owned(), topic_id, partition };
                 let coordinators = Arc::clone(self);
                 running.spawn(async move { (index, coordinators.execute(&key, operation).await) });
             }
@@ -105,6 +112,15 @@ impl ShareCoordinators {
                 None => return results,
             }
         }
+    }
+
+    /// Reads the state of several of a group's partitions.
+    pub(crate) async fn describe_all(
+        self: &Arc<Self>,
+        group_id: &str,
+        keys: &[PartitionKey],
+    ) -> Vec<Result<StoredState, ErrorCode>> {
+        self.execute_all(group_id, keys.iter().map(|key| (*key, ShareOperation::Describe)).collect()).await
     }
 
     async fn attempt(&self, key: &SharePartitionKey, operation: ShareOperation) -> Result<StoredState, ErrorCode> {
@@ -222,6 +238,9 @@ fn to_request(key: &SharePartitionKey, operation: ShareOperation) -> ShareStateR
     let SharePartitionKey { group_id, topic_id, partition } = key.clone();
     let base = ShareStateRequest { group_id, topic_id, partition, ..Default::default() };
     match operation {
+        ShareOperation::Start { start_offset } => {
+            ShareStateRequest { operation: LOAD, leader_epoch: 0, start_offset, log_end_offset: NO_LOG_END, ..base }
+        }
         ShareOperation::Load { leader_epoch, start_offset, log_end_offset } => {
             ShareStateRequest { operation: LOAD, leader_epoch, start_offset, log_end_offset, ..base }
         }
@@ -247,6 +266,7 @@ fn from_request(request: ShareStateRequest) -> Option<(SharePartitionKey, ShareO
         .all(|pair| pair[0].first_offset <= pair[0].last_offset && pair[0].last_offset < pair[1].first_offset);
     let operation = match request.operation {
         _ if group_id.is_empty() || group_id.len() > i16::MAX as usize => return None,
+        LOAD if request.log_end_offset == NO_LOG_END => ShareOperation::Start { start_offset },
         LOAD if request.log_end_offset >= 0 => {
             ShareOperation::Load { leader_epoch, start_offset, log_end_offset: request.log_end_offset }
         }

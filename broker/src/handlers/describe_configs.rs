@@ -2,10 +2,11 @@
 //!
 //! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
+use client::health::{Finding, WARNING_KEY};
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
-use state::acl::Operation;
+use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, ConfigResource, check_topic_name};
 
 use super::broker_loggers;
@@ -15,10 +16,16 @@ use crate::context::Context;
 
 /// The config type of an unknown key.
 const UNKNOWN_TYPE: i8 = 0;
+/// The most warnings that a broker reports. More would not help an operator.
+const WARNINGS_MAX: usize = 50;
 
 type DescribeResult = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
 
 pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let may_describe = || context.authorize_quietly(Operation::DescribeConfigs, Resource::CLUSTER);
+    if request.resources.iter().any(requests_warnings) && may_describe() {
+        context.broker.share_partitions().refresh_monitor(context.broker.groups()).await;
+    }
     let (with_synonyms, with_docs) = (request.include_synonyms, request.include_documentation);
     let results = request.resources.into_iter().map(|resource| {
         let (resource_type, resource_name) = (resource.resource_type, &resource.resource_name);
@@ -33,7 +40,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
         }
         let described = match resource.resource_type {
             TOPIC => describe_topic(&context, &resource.resource_name),
-            BROKER => describe_broker(&context, &resource.resource_name),
+            BROKER => describe_broker(&context, &resource.resource_name, requests_warnings(&resource)),
             CLIENT_METRICS => describe_client_metrics(&context, &resource.resource_name),
             GROUP => describe_group(&context, &resource.resource_name),
             other => Err((ErrorCode::INVALID_REQUEST, format!("resource type {other} is not supported"))),
@@ -92,7 +99,11 @@ fn describe_topic(context: &Context, name: &str) -> DescribeResult {
     Ok(config::describe_topic(&context.broker.config(), &overrides))
 }
 
-fn describe_broker(context: &Context, name: &str) -> DescribeResult {
+fn requests_warnings(resource: &DescribeConfigsResource) -> bool {
+    resource.configuration_keys.iter().flatten().any(|key| key == WARNING_KEY)
+}
+
+fn describe_broker(context: &Context, name: &str, with_warnings: bool) -> DescribeResult {
     let image = context.broker.image();
     if name.is_empty() {
         return Ok(config::describe_default_broker(&image));
@@ -103,6 +114,9 @@ fn describe_broker(context: &Context, name: &str) -> DescribeResult {
             let cluster = context.broker.cluster();
             let mut entries = config::describe_broker(cluster.config_source(), &image, node_id);
             entries.extend(cluster.clock_problem().map(config::describe_clock_problem));
+            if with_warnings {
+                entries.extend(warnings(context).iter().take(WARNINGS_MAX).map(config::describe_warning));
+            }
             Ok(entries)
         }
         Ok(id) => {
@@ -111,6 +125,12 @@ fn describe_broker(context: &Context, name: &str) -> DescribeResult {
         }
         Err(_) => Err((ErrorCode::INVALID_REQUEST, format!("Broker id must be an integer, but it is: {name}"))),
     }
+}
+
+/// The problems that only this broker can see, without those of groups that the client may not describe.
+fn warnings(context: &Context) -> Vec<Finding> {
+    let may_describe = |group_id: &str| context.authorize_quietly(Operation::Describe, Resource::group(group_id));
+    context.broker.share_partitions().findings(may_describe)
 }
 
 /// Describes a client metrics subscription, or returns the defaults if it does not exist.

@@ -60,13 +60,13 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         (CONSUMER_REPLICA_ID, _) => Isolation::HighWatermark,
         _ => Isolation::LogEnd,
     };
-    // Followers send ListOffsets to find the start and end of the leader's logs. They need `ClusterAction` instead of
-    // `Describe` on each topic.
-    let is_follower = request.replica_id > CONSUMER_REPLICA_ID && context.has_cluster_action();
+    // Followers and the coordinators of share groups need `ClusterAction` instead of `Describe` on each topic.
+    let is_broker =
+        request.replica_id > CONSUMER_REPLICA_ID && context.has_cluster_action() || context.is_from_broker();
     let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
     let tiered_deadline = Instant::now() + timeout.unwrap_or(context.broker.config().backup.list_offsets_timeout);
     for topic in request.topics {
-        let permitted = match is_follower {
+        let permitted = match is_broker {
             true => Ok(()),
             false => context.check(Operation::Describe, Resource::topic(&topic.name)),
         };

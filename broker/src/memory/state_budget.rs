@@ -56,6 +56,10 @@ impl StateBudget {
         StateAccount { budget: Arc::clone(self), kind, bytes: AtomicUsize::new(0) }
     }
 
+    pub(crate) fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
     pub(crate) fn used_bytes(&self, kind: StateKind) -> usize {
         match kind {
             StateKind::Producers => storage::producer_count() * PRODUCER_BYTES,

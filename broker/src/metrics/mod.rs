@@ -68,7 +68,12 @@ pub(crate) async fn scrape(health: &Arc<Health>, set: MetricSet) -> mpsc::Receiv
     let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
     let permit = SCRAPE_PERMITS.acquire().await.expect("the semaphore is never closed");
     let (groups, transactions) = match health.broker() {
-        Some(broker) => tokio::join!(group_snapshot::collect(&broker), transactions::collect(&broker)),
+        Some(broker) => {
+            let queues = broker.share_partitions().refresh_monitor(broker.groups());
+            let (groups, transactions, ()) =
+                tokio::join!(group_snapshot::collect(&broker), transactions::collect(&broker), queues);
+            (groups, transactions)
+        }
         None => (GroupViews::default(), None),
     };
     let health = Arc::clone(health);

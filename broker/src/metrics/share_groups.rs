@@ -1,4 +1,4 @@
-//! Metrics of share partitions and share sessions. They appear with the broker's first share session or dead-letter write.
+//! Metrics of share partitions and share sessions. They appear once the broker has to do with a share group.
 
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
@@ -31,6 +31,7 @@ const DEAD_LETTER_METRICS: [DeadLetterMetric; 3] = [
 ];
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    write_progress(view, out);
     let sessions = view.broker.share_sessions();
     if !sessions.has_been_used() && !view.broker.share_partitions().has_dead_letter_counts() {
         return;
@@ -56,5 +57,29 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
         for (group_id, counts) in dead_letters.iter().take(view.broker.config().metrics_groups_max) {
             out.sample(name, &[("group", Text(group_id))], count(counts));
         }
+    }
+}
+
+/// Writes the lag and the stalls of the groups that this broker coordinates.
+fn write_progress(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    let groups = view.broker.share_partitions().monitor.figures(view.broker.config().metrics_groups_max);
+    if groups.is_empty() {
+        return;
+    }
+    let name = "ottla_share_group_lag";
+    out.family(name, Gauge, "Records of the topic that the share group has not finished.");
+    for group in &groups {
+        for (topic, lag) in &group.lag {
+            out.sample(name, &[("group", Text(&group.group_id)), ("topic", Text(topic))], *lag);
+        }
+    }
+    let name = "ottla_share_group_stalled_seconds";
+    out.family(
+        name,
+        Gauge,
+        "The longest time for which the share group has finished no record of a partition with lag.",
+    );
+    for group in &groups {
+        out.sample(name, &[("group", Text(&group.group_id))], group.stalled.as_secs());
     }
 }

@@ -126,7 +126,7 @@ pub(super) async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
     };
     let mut frames = FrameReader::new(reader, Arc::clone(budget), limit);
     let socket = CountedSocket { socket: writer, traffic: Arc::clone(info.metrics.listener()) };
-    let mut responses = ResponseQueue::new(socket, idle);
+    let mut responses = ResponseQueue::new(socket, idle).counting_drains(&info.output_drains);
     let served = tokio::select! {
         served = async {
             if !Box::pin(admit(&broker, &info, &mut frames, &mut responses, deadline)).await? {

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -45,6 +47,8 @@ pub(crate) struct ResponseQueue<W> {
     deadline: Option<Instant>,
     /// The request bytes received since the last write.
     request_bytes: usize,
+    /// Counts how often all of `out` has been written.
+    drains: Arc<AtomicU64>,
 }
 
 impl<W: WriteHalf> ResponseQueue<W> {
@@ -56,7 +60,13 @@ impl<W: WriteHalf> ResponseQueue<W> {
             out: Chunks::default(),
             deadline: None,
             request_bytes: 0,
+            drains: Arc::default(),
         }
+    }
+
+    /// Raises `drains` whenever every response that is ready has been written.
+    pub(crate) fn counting_drains(self, drains: &Arc<AtomicU64>) -> ResponseQueue<W> {
+        ResponseQueue { drains: Arc::clone(drains), ..self }
     }
 
     /// Whether another request may start. Bounds the output buffered for a peer that does not read.
@@ -105,6 +115,9 @@ impl<W: WriteHalf> ResponseQueue<W> {
                     Ok(Ok(sent)) => {
                         self.out.advance(sent);
                         (self.deadline, self.request_bytes) = (None, 0);
+                        if self.out.chunks.is_empty() && !self.out.is_broken {
+                            self.drains.fetch_add(1, Ordering::Release);
+                        }
                     }
                     Ok(Err(error)) => return Err(error),
                     Err(_) => return Err(io::ErrorKind::TimedOut.into()),

@@ -8,10 +8,12 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::Batch;
 use protocol::wire::Records;
-use state::share::{AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, LogBatch};
+use state::share::{AcquireRequest, AcquiredRange, LogBatch};
 use storage::{AbortedTransaction, ScannedBatch};
+use tracing::warn;
 
-use super::leader::ShareLeader;
+use super::leader::{ShareLeader, UnsentDelivery};
+use super::receipt::Receipt;
 use super::session::ShareSession;
 use crate::config::ShareGroupSettings;
 use crate::memory::Memory;
@@ -22,7 +24,7 @@ use crate::partition::{LogSlice, PartitionRead, TrafficMetric, VerifiedRead, cha
 const READ_BYTES: Range<usize> = 16 << 10..4 << 20;
 /// A read covers at least this many available offsets, because transaction markers and aborted records are among them.
 const READ_RECORDS_MIN: i64 = 100;
-/// Records that hold at most this many bytes are not counted against any memory budget.
+/// The first records of a response are sent although every memory budget is full if they hold at most this many bytes.
 const UNCHARGED_BYTES: usize = 8 * 1024;
 
 /// What a ShareFetch wants from one partition.
@@ -30,6 +32,9 @@ const UNCHARGED_BYTES: usize = 8 * 1024;
 pub(crate) struct DeliveryRequest<'a> {
     pub(crate) session: &'a ShareSession,
     pub(crate) settings: &'a ShareGroupSettings,
+    pub(crate) receipt: &'a Arc<Receipt>,
+    /// Whether the response has no records yet.
+    pub(crate) is_first: bool,
     pub(crate) max_records: i64,
     pub(crate) max_bytes: usize,
     pub(crate) is_record_limit: bool,
@@ -65,15 +70,12 @@ impl ShareLeader {
     /// Acquires records without waiting for more. The result is empty if none are available.
     ///
     /// # Errors
-    /// The error code of a failed read.
+    /// The error code of a failed read, or `KAFKA_STORAGE_ERROR` if the records fit neither in memory nor on disk.
     pub(crate) async fn deliver(
         &self,
         request: DeliveryRequest<'_>,
         memory: &Memory,
     ) -> Result<DeliveredRecords, ErrorCode> {
-        if self.read_offset(request.settings).is_none() {
-            return Ok(DeliveredRecords::default());
-        }
         let _turn = self.read_turn.lock().await;
         let Some(offset) = self.read_offset(request.settings) else { return Ok(DeliveredRecords::default()) };
         let (slice, batches) = match self.read(self.plan_read(&request, offset)).await {
@@ -90,12 +92,11 @@ impl ShareLeader {
         }
         let (chunks, record_bytes) = acquired_batches(slice.records.chunks(), &batches, &acquired);
         lock(&self.state).record_bytes = record_bytes;
-        let Some(records) = self.charge(chunks, slice.held_bytes, memory) else {
-            let release =
-                |range: AcquiredRange| Acknowledgement { offsets: range.offsets, kind: AcknowledgeType::Release };
-            let releases: Vec<_> = acquired.into_iter().map(release).collect();
-            // This fails only if the locks are already gone.
-            let _ = self.acknowledge(request.session.member_id(), &releases, request.settings);
+        let uncharged_bytes = if request.is_first { UNCHARGED_BYTES } else { 0 };
+        let Some(records) = self.charge(chunks, slice.held_bytes, uncharged_bytes, memory) else {
+            self.withdraw_unsent(|delivery| Arc::ptr_eq(&delivery.receipt, request.receipt));
+            let (group, partition) = (&self.key.group_id, &self.partition);
+            warn!(group, %partition, "share records not sent, and still available: the response fits neither in memory nor in a spill file; stop the clients that do not read their responses, free disk space in log.dirs, or raise ottla.memory.limit");
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         };
         self.partition.traffic().count(TrafficMetric::BytesOut, records.len() as u64);
@@ -125,7 +126,7 @@ impl ShareLeader {
     }
 
     /// The offset of the first available record, if the log has committed records there.
-    fn read_offset(&self, settings: &ShareGroupSettings) -> Option<i64> {
+    pub(super) fn read_offset(&self, settings: &ShareGroupSettings) -> Option<i64> {
         if lock(&self.state).is_save_failing {
             return None;
         }
@@ -156,21 +157,36 @@ impl ShareLeader {
             offsets: batch.base_offset()..batch.next_offset(),
             is_deliverable: !aborts.is_aborted(&batch) && !batch.is_control() && batch.record_count() > 0,
         });
-        let DeliveryRequest { session, max_records, is_record_limit, range_records, .. } = *request;
-        let request = AcquireRequest { member_id: session.member_id(), max_records, is_record_limit, range_records };
-        let acquired = self.update(|machine| {
+        let DeliveryRequest { session, settings, receipt, max_records, is_record_limit, range_records, .. } = *request;
+        let (member_id, now_ms) = (session.member_id(), self.clock.monotonic_ms());
+        let request = AcquireRequest { member_id, max_records, is_record_limit, range_records };
+        let acquired = self.update_with_unsent(|machine, unsent| {
+            machine.set_limits(settings.limits);
             // Check under the lock. A closing session releases its records once, and must not get new ones afterwards.
-            let is_open = !session.is_closed();
-            is_open.then(|| machine.acquire(self.clock.monotonic_ms(), &request, offset, log_batches))
+            let acquired =
+                if session.is_closed() { Vec::new() } else { machine.acquire(now_ms, &request, offset, log_batches) };
+            unsent.extend((!acquired.is_empty()).then(|| UnsentDelivery {
+                receipt: Arc::clone(receipt),
+                member_id: Arc::clone(member_id),
+                acquired: acquired.clone(),
+                deadline_ms: now_ms + settings.limits.lock_duration_ms,
+            }));
+            acquired
         });
-        acquired.flatten().unwrap_or_default()
+        acquired.unwrap_or_default()
     }
 
     /// Charges the records to a memory budget until they are sent. `None` if they fit neither in memory nor on disk.
-    fn charge(&self, chunks: Vec<Bytes>, held_bytes: usize, memory: &Memory) -> Option<Records> {
+    fn charge(
+        &self,
+        chunks: Vec<Bytes>,
+        held_bytes: usize,
+        uncharged_bytes: usize,
+        memory: &Memory,
+    ) -> Option<Records> {
         let mut read = [PartitionRead::from_lookup(Ok(Arc::clone(&self.partition)))];
         (read[0].slice.records, read[0].slice.held_bytes) = (Records::from_chunks(chunks), held_bytes);
-        let is_charged = held_bytes <= UNCHARGED_BYTES || charge_until_sent(&mut read, &memory.fetches);
+        let is_charged = charge_until_sent(&mut read, &memory.fetches) || held_bytes <= uncharged_bytes;
         let [PartitionRead { slice: LogSlice { records, .. }, .. }] = read;
         if is_charged {
             return Some(records);

@@ -7,18 +7,19 @@ use std::time::Duration;
 
 use protocol::ErrorCode;
 use state::cluster::ApiError;
-use state::share::{Acknowledgement, SharePartition, SharePartitionKey};
+use state::share::{Acknowledgement, AcquiredRange, SharePartition, SharePartitionKey};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
+use super::receipt::Receipt;
 use crate::clock::Clock;
 use crate::config::ShareGroupSettings;
 use crate::memory::StateAccount;
 use crate::mutex::lock;
-use crate::partition::{FetchWaiter, FetchWaiters, Partition};
+use crate::partition::{FetchWaiters, Partition};
 
 /// The estimated memory of a share partition and its task, without its ranges.
-const SHARE_PARTITION_BYTES: usize = 6 * 1024;
+pub(super) const SHARE_PARTITION_BYTES: usize = 6 * 1024;
 /// The assumed size of a record until the first read.
 const INITIAL_RECORD_BYTES: usize = 1024;
 
@@ -47,6 +48,10 @@ pub(crate) struct ShareLeader {
 pub(super) struct LeaderState {
     /// `None` while the saved state is loading, and after the share partition is closed.
     pub(super) machine: Option<SharePartition>,
+    /// Why the last attempt to load the saved state failed.
+    pub(super) load_error: Option<ErrorCode>,
+    /// The deliveries whose responses had not been sent when they were last looked at.
+    unsent: Vec<UnsentDelivery>,
     /// The number of leases that sessions hold.
     pub(super) leases: usize,
     /// While saving fails, no records are delivered, because their acknowledgements would fail too.
@@ -55,6 +60,15 @@ pub(super) struct LeaderState {
     pub(super) is_dead_lettering_failing: bool,
     /// The average size of recently delivered records, which sizes the next read.
     pub(super) record_bytes: usize,
+}
+
+/// Records that a member has acquired, but may not have received.
+pub(super) struct UnsentDelivery {
+    pub(super) receipt: Arc<Receipt>,
+    pub(super) member_id: Arc<str>,
+    pub(super) acquired: Vec<AcquiredRange>,
+    /// When the locks expire.
+    pub(super) deadline_ms: u64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -108,6 +122,8 @@ impl ShareLeader {
         account.set_bytes(base_bytes(&key));
         let state = LeaderState {
             machine: None,
+            load_error: None,
+            unsent: Vec::new(),
             leases: 0,
             is_save_failing: false,
             is_dead_lettering_failing: false,
@@ -134,12 +150,6 @@ impl ShareLeader {
             && !self.saved.borrow().is_closed
     }
 
-    /// Wakes `waiter` when records may have become available.
-    pub(crate) fn register(&self, waiter: &Arc<FetchWaiter>) {
-        self.waiters.register(waiter);
-        self.partition.fetch_waiters().register(waiter);
-    }
-
     /// Applies a member's acknowledgements.
     ///
     /// # Errors
@@ -161,6 +171,7 @@ impl ShareLeader {
 
     /// Releases all records that a member holds.
     pub(super) fn release_member(&self, member_id: &str, settings: &ShareGroupSettings) -> Option<PendingSave> {
+        self.withdraw_unsent(|delivery| *delivery.member_id == *member_id);
         let version = self.update(|machine| {
             machine.set_limits(settings.limits);
             machine.release_member(member_id);
@@ -169,13 +180,31 @@ impl ShareLeader {
         version.map(|version| self.pending_save(version))
     }
 
+    /// Takes back the selected deliveries whose responses have not been sent. Call this before their locks are released,
+    /// which would count an attempt.
+    pub(super) fn withdraw_unsent(&self, is_selected: impl Fn(&UnsentDelivery) -> bool) {
+        self.update_with_unsent(|machine, unsent| {
+            let selected = unsent.extract_if(.., |delivery| is_selected(delivery));
+            selected.for_each(|delivery| machine.withdraw(&delivery.member_id, &delivery.acquired));
+        });
+    }
+
     /// Changes the state machine, if it is loaded, and wakes the task and the fetches that the change concerns.
     pub(super) fn update<T>(&self, change: impl FnOnce(&mut SharePartition) -> T) -> Option<T> {
+        self.update_with_unsent(|machine, _| change(machine))
+    }
+
+    /// As [`ShareLeader::update`], with access to the deliveries that have not been sent.
+    pub(super) fn update_with_unsent<T>(
+        &self,
+        change: impl FnOnce(&mut SharePartition, &mut Vec<UnsentDelivery>) -> T,
+    ) -> Option<T> {
         let mut state = lock(&self.state);
-        let machine = state.machine.as_mut()?;
+        let LeaderState { machine: Some(machine), unsent, .. } = &mut *state else { return None };
+        unsent.retain(|delivery| !delivery.receipt.is_sent());
         let (version, deadline_ms, next_offset) =
             (machine.version(), machine.next_deadline_ms(), machine.next_offset());
-        let result = change(machine);
+        let result = change(machine, unsent);
         let needs_task = machine.version() != version || machine.next_deadline_ms() != deadline_ms;
         let has_more_records = machine.next_offset().is_some_and(|next| next_offset.is_none_or(|before| next < before));
         self.account.set_bytes(base_bytes(&self.key) + machine.heap_bytes());

@@ -1,22 +1,33 @@
-//! The partition leader's side of share groups (KIP-932): sessions, record locks and acknowledgements.
+//! Share groups (KIP-932) on the broker: sessions, record locks, acknowledgements, start offsets and monitoring.
 //!
-//! A member's ShareFetch requests form a session (`session.rs`), which keeps the member's share partitions loaded
-//! (`registry.rs`). Each share partition (`leader.rs`) wraps the state machine of the `state` crate, reads the log
-//! (`delivery.rs`), and has a task that expires locks and saves progress (`persistence.rs`), and writes
-//! undeliverable records to the group's dead-letter queue (`dead_letters/`). Nothing runs or takes memory until share
-//! groups are used.
+//! At a partition's leader, a member's ShareFetch requests form a session (`session.rs`), which keeps the member's share
+//! partitions loaded (`session_partition.rs`, `registry.rs`). Each share partition (`leader.rs`) wraps the state machine
+//! of the `state` crate, reads the log (`delivery.rs`), and has a task that expires locks and saves progress
+//! (`persistence.rs`), and writes undeliverable records to the group's dead-letter queue (`dead_letters/`).
+//!
+//! A group's coordinator saves its start offsets (`start_offsets.rs`) and watches its progress (`monitor.rs`). Nothing
+//! runs or takes memory until share groups are used.
 
 mod dead_letters;
 mod delivery;
-mod end_offsets;
 mod leader;
+mod log_offsets;
+mod monitor;
 mod persistence;
+mod progress;
+mod receipt;
 mod registry;
 mod session;
+mod session_partition;
+mod start_offsets;
 
 pub(crate) use dead_letters::{DeadLetterCounts, append_dead_letters, resume_dead_letters};
 pub(crate) use delivery::{DeliveredRecords, DeliveryRequest};
-pub(crate) use end_offsets::end_offsets;
 pub(crate) use leader::PendingSave;
+pub(crate) use monitor::monitor_queues;
+pub(crate) use progress::{PartitionProgress, read_progress};
+pub(crate) use receipt::Receipt;
 pub(crate) use registry::{SharePartitionLease, SharePartitions, ShareTotals};
 pub(crate) use session::{ConnectionSessions, ShareSession, ShareSessions};
+pub(crate) use session_partition::{FetchPass, RECHECK_INTERVAL};
+pub(crate) use start_offsets::{StartFailure, mark_known, save_start_offsets};

@@ -12,9 +12,10 @@ use tracing::{info, warn};
 
 use super::dead_letters;
 use super::leader::ShareLeader;
+use super::log_offsets::local_offset;
 use super::registry::SharePartitions;
-use crate::clock::{sleep_until_some, wall_ms};
-use crate::config::{OffsetReset, ShareGroupSettings};
+use crate::clock::sleep_until_some;
+use crate::config::OffsetReset;
 use crate::mutex::lock;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
@@ -35,44 +36,54 @@ async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
     let (group, partition) = (&leader.key.group_id, &leader.partition);
     while registry.is_current(leader) {
         let settings = registry.settings(group);
-        let loaded = async {
-            // A load that only resumes dead-letter writes must not recreate the state of a group that was just deleted.
-            let has_members = lock(&leader.state).leases > 0;
-            let start_offset = if has_members { initial_offset(leader, &settings).await? } else { -1 };
-            let (leader_epoch, log_end_offset) = (leader.leader_epoch, partition.log_end_offset());
-            registry
-                .coordinators
-                .execute(&leader.key, ShareOperation::Load { leader_epoch, start_offset, log_end_offset })
-                .await
-        };
-        match loaded.await {
+        let error = match take_over(registry, leader, settings.offset_reset).await {
             Ok(StoredState { state_epoch, delivery, .. }) => {
-                lock(&leader.state).machine = Some(SharePartition::new(delivery, settings.limits));
+                let mut state = lock(&leader.state);
+                (state.machine, state.load_error) = (Some(SharePartition::new(delivery, settings.limits)), None);
+                drop(state);
                 leader.waiters.wake_all();
                 return Some(state_epoch);
             }
             Err(_) if registry.remove_if_unused(leader) => return None,
-            Err(ErrorCode::FENCED_STATE_EPOCH) => {}
-            Err(error) => {
-                warn!(group, %partition, %error, "failed to load a share partition; retrying; check the leaders and ISR of __share_group_state");
-                sleep(RETRY_BACKOFF).await;
-            }
+            Err(error) => error,
+        };
+        let is_new_error = lock(&leader.state).load_error.replace(error) != Some(error);
+        if is_new_error {
+            let remedy = match error {
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                    "the group has no start offset there; its members must join it before they fetch"
+                }
+                _ => "check the leaders and ISR of __share_group_state",
+            };
+            warn!(group, %partition, %error, "failed to load a share partition; retrying; {remedy}");
+            leader.waiters.wake_all();
         }
+        sleep(RETRY_BACKOFF).await;
     }
     None
 }
 
-/// Where the group starts if it has no start offset yet.
-async fn initial_offset(leader: &ShareLeader, settings: &ShareGroupSettings) -> Result<i64, ErrorCode> {
-    let (partition, high_watermark) = (&leader.partition, leader.partition.high_watermark());
-    Ok(match settings.offset_reset {
-        OffsetReset::Earliest => partition.log_start_offset(),
-        OffsetReset::Latest => high_watermark,
-        OffsetReset::ByDuration { age_ms } => {
-            let found = Arc::clone(partition).find_by_timestamp(Some(wall_ms().saturating_sub(age_ms).max(0))).await?;
-            found.map_or(high_watermark, |(offset, _)| offset.min(high_watermark))
-        }
-    })
+/// Fences earlier leaders and returns the saved state. Only the group's coordinator creates a share partition, because
+/// state that the group does not list could not be deleted.
+async fn take_over(
+    registry: &SharePartitions,
+    leader: &ShareLeader,
+    reset: OffsetReset,
+) -> Result<StoredState, ErrorCode> {
+    let load = async |start_offset| {
+        let (leader_epoch, log_end_offset) = (leader.leader_epoch, leader.partition.log_end_offset());
+        let load = ShareOperation::Load { leader_epoch, start_offset, log_end_offset };
+        registry.coordinators.execute(&leader.key, load).await
+    };
+    match load(-1).await {
+        Err(ErrorCode::FENCED_STATE_EPOCH) => {}
+        loaded => return loaded,
+    }
+    let has_members = lock(&leader.state).leases > 0;
+    if !has_members || !registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?.exists() {
+        return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    }
+    load(local_offset(&leader.partition, reset).await?).await
 }
 
 async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {
@@ -81,9 +92,11 @@ async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch:
     while registry.is_current(leader) {
         // The group may have got a dead-letter queue since the records were acquired.
         let limits = registry.settings(group).limits;
+        let now_ms = leader.clock.monotonic_ms();
+        leader.withdraw_unsent(|delivery| delivery.deadline_ms <= now_ms);
         let step = leader.update(|machine| {
             machine.set_limits(limits);
-            registry.count_expired_locks(machine.expire(leader.clock.monotonic_ms()));
+            registry.count_expired_locks(machine.expire(now_ms));
             let unsaved = (machine.version() > saved_version).then(|| (machine.version(), machine.state()));
             (unsaved, machine.next_deadline_ms())
         });

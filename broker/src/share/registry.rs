@@ -16,8 +16,10 @@ use state::cluster::ApiError;
 use state::share::{AcknowledgeType, Acknowledgement, DeliverySummary, SharePartition, SharePartitionKey};
 
 use super::dead_letters::{DeadLetterCounts, DeadLetterQueues};
-use super::leader::{PendingSave, ShareLeader, base_bytes};
+use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader, base_bytes};
+use super::monitor::QueueMonitor;
 use super::persistence;
+use super::start_offsets::StartTurns;
 use crate::cluster::Cluster;
 use crate::config::ShareGroupSettings;
 use crate::coordinator::ShareCoordinators;
@@ -30,6 +32,8 @@ pub(crate) struct SharePartitions {
     pub(super) cluster: Arc<Cluster>,
     pub(super) coordinators: Arc<ShareCoordinators>,
     pub(super) dead_letters: DeadLetterQueues,
+    pub(super) start_turns: StartTurns,
+    pub(crate) monitor: QueueMonitor,
     loaded: Mutex<HashMap<SharePartitionKey, Arc<ShareLeader>>>,
     acknowledged: [AtomicU64; AcknowledgeType::ALL.len()],
     expired_locks: AtomicU64,
@@ -74,8 +78,17 @@ impl Drop for SharePartitionLease {
 
 impl SharePartitions {
     pub(crate) fn new(cluster: Arc<Cluster>, coordinators: Arc<ShareCoordinators>) -> Arc<SharePartitions> {
-        let (dead_letters, loaded, acknowledged, expired_locks) = Default::default();
-        Arc::new(SharePartitions { cluster, coordinators, dead_letters, loaded, acknowledged, expired_locks })
+        let (dead_letters, start_turns, monitor, loaded, acknowledged, expired_locks) = Default::default();
+        Arc::new(SharePartitions {
+            cluster,
+            coordinators,
+            dead_letters,
+            start_turns,
+            monitor,
+            loaded,
+            acknowledged,
+            expired_locks,
+        })
     }
 
     pub(crate) fn coordinators(&self) -> &Arc<ShareCoordinators> {
@@ -110,6 +123,13 @@ impl SharePartitions {
         }
         tokio::spawn(persistence::run(Arc::clone(self), leader));
         Ok(Some(lease))
+    }
+
+    /// Whether sessions must give up the share partitions that they do not need right now.
+    pub(super) fn is_crowded(&self) -> bool {
+        let budget = &self.cluster.memory().state;
+        lock(&self.loaded).len() * SHARE_PARTITION_BYTES > budget.limit_bytes() / 8
+            || budget.headroom(StateKind::Groups).new_bytes < SHARE_PARTITION_BYTES
     }
 
     /// Loads a share partition for as long as it has dead-letter records to write.

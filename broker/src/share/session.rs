@@ -12,6 +12,7 @@ use state::share::SharePartitionKey;
 
 use super::leader::PendingSave;
 use super::registry::{SharePartitionLease, SharePartitions};
+use super::session_partition::{FetchPass, SessionPartition};
 use crate::memory::{StateAccount, StateKind};
 use crate::mutex::lock;
 use crate::partition::{FetchWaiter, FetchWaiters, PartitionKey};
@@ -19,7 +20,7 @@ use crate::partition::{FetchWaiter, FetchWaiters, PartitionKey};
 /// The estimated memory of a session without its IDs and partitions.
 const SESSION_BYTES: usize = 2048;
 /// The estimated memory of one partition in a session.
-const PARTITION_BYTES: usize = 128;
+const PARTITION_BYTES: usize = 160;
 
 /// All share sessions of this broker, by group ID and member ID.
 pub(crate) struct ShareSessions {
@@ -87,7 +88,7 @@ impl ShareSessions {
             group_id: group_id.to_owned(),
             member_id: member_id.into(),
             connection_id: connection.id,
-            state: Mutex::new(SessionState { next_epoch: 1, partitions: BTreeMap::new() }),
+            state: Mutex::new(SessionState { next_epoch: 1, partitions: BTreeMap::new(), served_first: None }),
             is_closed: AtomicBool::new(false),
             waiters: FetchWaiters::default(),
             account: cluster.memory().state.account(StateKind::Groups),
@@ -147,13 +148,8 @@ pub(crate) struct ShareSession {
 struct SessionState {
     next_epoch: i32,
     partitions: BTreeMap<PartitionKey, SessionPartition>,
-}
-
-#[derive(Default)]
-struct SessionPartition {
-    lease: Option<Arc<SharePartitionLease>>,
-    /// The error code that the member last got for the partition.
-    last_error: ErrorCode,
+    /// The first partition that had records in the last response that had any.
+    served_first: Option<PartitionKey>,
 }
 
 impl ShareSession {
@@ -178,7 +174,7 @@ impl ShareSession {
         self.waiters.register(waiter);
     }
 
-    /// Adds and then removes partitions, and returns all that remain. Partitions that this broker does not know are
+    /// Adds and then removes partitions, and returns all that remain, sorted. Partitions that this broker does not know are
     /// kept, because the member does not send them again.
     ///
     /// # Errors
@@ -190,25 +186,36 @@ impl ShareSession {
     ) -> Result<Vec<PartitionKey>, ErrorCode> {
         let partitions = &mut lock(&self.state).partitions;
         self.reserve(partitions.len() + added.iter().filter(|key| !partitions.contains_key(key)).count())?;
-        added.iter().for_each(|key| _ = partitions.entry(*key).or_default());
+        // A request lists a partition again to acknowledge its records, which can make others available.
+        added.iter().for_each(|key| partitions.entry(*key).or_default().idle = None);
         forgotten.iter().for_each(|key| drop(partitions.remove(key)));
         Ok(partitions.keys().copied().collect())
     }
 
-    /// Returns the share partition to fetch from, or `None` if there is none for now.
+    /// Puts the sorted `partitions` in the order in which to serve them, so that a busy one does not starve the rest.
+    pub(crate) fn rotate(&self, partitions: &mut [PartitionKey]) {
+        let served_first = lock(&self.state).served_first;
+        partitions.rotate_left(partitions.partition_point(|key| Some(*key) <= served_first));
+    }
+
+    /// Makes the next fetch begin after this partition.
+    pub(crate) fn on_served_first(&self, key: PartitionKey) {
+        lock(&self.state).served_first = Some(key);
+    }
+
+    /// Returns the share partition to fetch from, or `None` if it has no records for now.
     ///
     /// # Errors
-    /// The error code for a partition that this broker does not lead.
-    pub(crate) fn lease(&self, key: PartitionKey) -> Result<Option<Arc<SharePartitionLease>>, ErrorCode> {
+    /// The error code for a partition that this broker does not lead, or that the group was never assigned.
+    pub(crate) fn lease(
+        &self,
+        key: PartitionKey,
+        pass: &mut FetchPass<'_>,
+    ) -> Result<Option<Arc<SharePartitionLease>>, ErrorCode> {
         let mut state = lock(&self.state);
         let Some(entry) = state.partitions.get_mut(&key) else { return Ok(None) };
-        let held = entry.lease.take();
-        let partition = self.registry.cluster.partitions().leader_by_id(key.0, key.1)?;
-        entry.lease = match held.filter(|lease| lease.is_current(&partition)) {
-            Some(lease) => Some(lease),
-            None => self.registry.lease(self.key(key))?.map(Arc::new),
-        };
-        Ok(entry.lease.clone())
+        let partition = self.registry.cluster.partitions().leader_by_id(key.0, key.1);
+        entry.lease(&self.registry, || self.key(key), partition, pass)
     }
 
     /// Records a partition's error code, and returns whether it differs from the previous one.

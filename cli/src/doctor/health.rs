@@ -184,13 +184,15 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<Stri
     Ok((groups, gaps))
 }
 
-/// Reports the brokers that do not trust their clocks.
-pub(super) async fn clocks(brokers: &[ConnectedBroker]) -> Vec<Finding> {
+/// Reports the problems that brokers find themselves, such as an untrusted clock or a stalled share group.
+pub(super) async fn reported(brokers: &[ConnectedBroker]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for broker in brokers {
         let key = [client::health::CLOCK_PROBLEM_KEY];
         let problems = crate::health::broker_settings(&broker.connection, broker.node_id, &key).await;
         findings.extend(problems.iter().map(|problem| client::health::clock(broker.node_id, problem)));
+        let warnings = crate::health::broker_settings(&broker.connection, broker.node_id, &[health::WARNING_KEY]).await;
+        findings.extend(warnings.iter().map(|warning| health::decode_warning(warning)));
     }
     findings
 }

@@ -89,7 +89,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
         report.add_all(memory_and_disk::disk(broker, check_timeout).await)?;
     }
     check_cluster(connected.first(), &metadata, check_timeout, report).await?;
-    report.add_all(health::clocks(&connected).await)?;
+    report.add_all(health::reported(&connected).await)?;
     report.add_all(node_authentication::check(&connected).await)?;
     report.add_all(upgrade::check(&address, &connected, check_timeout).await)?;
     report.add_all(health::backup(connected.first(), check_timeout).await)?;

@@ -57,7 +57,9 @@ pub use rebalance_event::{RebalanceEvent, RebalanceReason, RebalanceStage};
 pub use record::*;
 pub use request::*;
 pub use response::*;
-pub use share::{ShareGroup, ShareGroupOperation, ShareHeartbeatRequest, ShareHeartbeatResponse, ShareMember};
+pub use share::{
+    ShareGroup, ShareGroupOperation, ShareHeartbeatRequest, ShareHeartbeatResponse, ShareMember, UnstartedTopic,
+};
 pub use streams::{StreamsHeartbeat, StreamsHeartbeatOutcome, StreamsSettings};
 pub use topic_metadata::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
 

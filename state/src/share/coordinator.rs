@@ -1,12 +1,13 @@
 //! The share coordinator: the state machine of one partition of `__share_group_state`.
 //!
 //! It stores the [`DeliveryState`] of share partitions and fences stale writers with two epochs. A leader's load raises
-//! the leader epoch, and an operator's reset raises the state epoch. Every change is logged as a whole snapshot, so the
-//! topic can be compacted.
+//! the leader epoch, and an operator's reset raises the state epoch. A change is logged as a snapshot, or as an update
+//! if the state is fragmented. Each update since a snapshot has a key of its own, so the topic can be compacted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
+use protocol::internal::ShareUpdateValue;
 use protocol::{ErrorCode, Uuid};
 
 use super::delivery_state::DeliveryState;
@@ -17,6 +18,12 @@ use crate::coordinator_trait::{Footprint, Headroom, Machine, Now, Output, Reply,
 const NO_LEADER_EPOCH: i32 = -1;
 /// The estimated heap size of a share partition without its group ID and ranges.
 const ENTRY_BYTES: usize = 768;
+/// The estimated heap size of a share partition's `UpdateSlots` without its group ID.
+const SLOTS_BYTES: usize = 128;
+/// A state with at most this many ranges is always logged whole, because an update would hardly be smaller.
+const SNAPSHOT_ONLY_RANGES: usize = 8;
+/// The most updates between two snapshots, as Kafka's `share.coordinator.snapshot.update.records.per.snapshot`.
+const UPDATES_MAX: usize = 500;
 
 /// Identifies one group's view of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,9 +54,21 @@ pub struct StoredState {
     pub delivery: DeliveryState,
 }
 
+impl StoredState {
+    /// Whether the coordinator has the share partition. It describes one that it does not have with the default state.
+    pub fn exists(&self) -> bool {
+        *self != StoredState::default()
+    }
+}
+
 /// An operation on one share partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShareOperation {
+    /// The group's coordinator creates the share partition, and sets its start offset unless it has one.
+    Start {
+        /// The start offset, or a negative number to let the partition's leader choose it.
+        start_offset: i64,
+    },
     /// A leader takes over the share partition, which is created if necessary.
     Load {
         /// The leader's epoch.
@@ -99,10 +118,20 @@ pub enum ShareResponse {
     Archiving(Vec<SharePartitionKey>),
 }
 
+/// The numbers that make the keys of a share partition's updates unique. They start at 0 after each snapshot.
+#[derive(Clone, Copy, Default)]
+struct UpdateSlots {
+    next: u16,
+    /// How many have ever been used, and so need a tombstone when the share partition is deleted.
+    used: u16,
+}
+
 /// All share partitions of one partition of `__share_group_state`.
 #[derive(Default)]
 pub struct ShareCoordinator {
     partitions: BTreeMap<SharePartitionKey, Snapshot>,
+    /// Only for the share partitions that have had an update.
+    slots: BTreeMap<SharePartitionKey, UpdateSlots>,
     total_bytes: usize,
     headroom: Headroom,
     has_memory_rejection: bool,
@@ -119,12 +148,21 @@ impl ShareCoordinator {
         let existing = self.partitions.get(&key);
         let old = existing.map(|snapshot| &snapshot.state);
         let is_load = matches!(operation, ShareOperation::Load { .. });
+        let is_write = matches!(operation, ShareOperation::Write(_));
         let state = match operation {
             ShareOperation::Describe => return Ok(old.cloned().unwrap_or_default()),
             ShareOperation::Delete => {
-                records.extend(existing.map(|_| ShareStateRecord::Snapshot(key, None)));
+                records.extend(existing.into_iter().flat_map(|_| self.tombstones(&key)));
                 return Ok(StoredState::default());
             }
+            ShareOperation::Start { .. } if old.is_some_and(|old| old.delivery.is_started()) => {
+                return Ok(StoredState::default());
+            }
+            ShareOperation::Start { start_offset } => StoredState {
+                state_epoch: old.map_or(0, |old| old.state_epoch),
+                leader_epoch: NO_LEADER_EPOCH,
+                delivery: DeliveryState::starting_at(start_offset),
+            },
             ShareOperation::Load { leader_epoch, start_offset, log_end_offset } => {
                 let mut state = old.cloned().unwrap_or_default();
                 if leader_epoch < state.leader_epoch {
@@ -160,20 +198,45 @@ impl ShareCoordinator {
         }
         let response = if is_load { state.clone() } else { StoredState::default() };
         if old != Some(&state) {
+            let update = existing.filter(|_| is_write).and_then(|old| self.update(&key, old, &state.delivery));
             let snapshot = Snapshot {
                 state,
                 epoch: existing.map_or(0, |old| old.epoch.wrapping_add(1)),
                 created_ms: existing.map_or(now.wall_ms, |old| old.created_ms),
                 written_ms: now.wall_ms,
             };
-            records.push(ShareStateRecord::Snapshot(key, Some(snapshot)));
+            records.push(update.unwrap_or(ShareStateRecord::Snapshot(key, Some(snapshot))));
         }
         Ok(response)
     }
 
+    /// The update that turns `old` into `new`, unless a snapshot is due. One is due after as many updates as the
+    /// state has ranges, so snapshots take a constant share of the log however fragmented the state is.
+    fn update(&self, key: &SharePartitionKey, old: &Snapshot, new: &DeliveryState) -> Option<ShareStateRecord> {
+        let (slot, ranges) = (self.slots.get(key).map_or(0, |slots| slots.next), new.range_count());
+        if ranges <= SNAPSHOT_ONLY_RANGES || usize::from(slot) >= ranges.min(UPDATES_MAX) {
+            return None;
+        }
+        let update = ShareUpdateValue {
+            snapshot_epoch: old.epoch,
+            leader_epoch: old.state.leader_epoch,
+            start_offset: new.start_offset(),
+            delivery_complete_count: i32::try_from(new.finished_count()).unwrap_or(-1),
+            state_batches: new.batches_not_in(&old.state.delivery),
+        };
+        (update.state_batches.len() < ranges / 2).then(|| ShareStateRecord::Update(key.clone(), slot, Some(update)))
+    }
+
+    fn tombstones(&self, key: &SharePartitionKey) -> impl Iterator<Item = ShareStateRecord> {
+        let slots = 0..self.slots.get(key).map_or(0, |slots| slots.used);
+        let updates = slots.map(|slot| ShareStateRecord::Update(key.clone(), slot, None));
+        [ShareStateRecord::Snapshot(key.clone(), None)].into_iter().chain(updates)
+    }
+
     fn entry_bytes(&self, key: &SharePartitionKey) -> usize {
         let bytes = |snapshot: &Snapshot| ENTRY_BYTES + key.group_id.len() + snapshot.state.delivery.heap_bytes();
-        self.partitions.get(key).map_or(0, bytes)
+        let slots_bytes = self.slots.get(key).map_or(0, |_| SLOTS_BYTES + key.group_id.len());
+        self.partitions.get(key).map_or(0, bytes) + slots_bytes
     }
 }
 
@@ -197,7 +260,7 @@ impl Machine for ShareCoordinator {
             }
             ShareRequest::DeleteTopics(topic_ids) => {
                 let keys = self.partitions.keys().filter(|key| topic_ids.contains(&key.topic_id));
-                out.records.extend(keys.map(|key| ShareStateRecord::Snapshot(key.clone(), None)));
+                out.records.extend(keys.flat_map(|key| self.tombstones(key)));
                 ShareResponse::Topics(topic_ids)
             }
         };
@@ -214,15 +277,23 @@ impl Machine for ShareCoordinator {
     }
 
     fn apply(&mut self, record: &ShareStateRecord) {
-        let (ShareStateRecord::Snapshot(key, _) | ShareStateRecord::Update(key, _)) = record;
+        let (ShareStateRecord::Snapshot(key, _) | ShareStateRecord::Update(key, ..)) = record;
         self.total_bytes -= self.entry_bytes(key);
         match record {
             ShareStateRecord::Snapshot(_, Some(snapshot)) => {
-                drop(self.partitions.insert(key.clone(), snapshot.clone()))
+                self.partitions.insert(key.clone(), snapshot.clone());
+                self.slots.get_mut(key).into_iter().for_each(|slots| slots.next = 0);
             }
-            ShareStateRecord::Snapshot(_, None) => drop(self.partitions.remove(key)),
-            // Kafka deletes old records of this topic, so an update may precede the first snapshot, which includes it.
-            ShareStateRecord::Update(_, update) => {
+            ShareStateRecord::Snapshot(_, None) => {
+                self.partitions.remove(key);
+                self.slots.remove(key);
+            }
+            ShareStateRecord::Update(_, _, None) => {}
+            ShareStateRecord::Update(_, slot, Some(update)) => {
+                let slots = self.slots.entry(key.clone()).or_default();
+                slots.next = slot.saturating_add(1);
+                slots.used = slots.used.max(slots.next);
+                // After compaction, an update may precede the first snapshot, which includes it.
                 if let Some(Snapshot { state, .. }) = self.partitions.get_mut(key) {
                     state.leader_epoch = state.leader_epoch.max(update.leader_epoch);
                     state.delivery.merge_batches(update.start_offset, &update.state_batches);

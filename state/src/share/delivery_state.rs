@@ -34,6 +34,17 @@ struct StoredRange {
     count: i16,
 }
 
+impl StoredRange {
+    fn to_batch(&self) -> StateBatch {
+        StateBatch {
+            first_offset: self.offsets.start,
+            last_offset: self.offsets.end - 1,
+            delivery_state: self.state,
+            delivery_count: self.count,
+        }
+    }
+}
+
 impl Default for DeliveryState {
     fn default() -> DeliveryState {
         DeliveryState::starting_at(NOT_STARTED)
@@ -76,13 +87,20 @@ impl DeliveryState {
 
     /// The state in Kafka's representation.
     pub fn batches(&self) -> Vec<StateBatch> {
-        let batches = self.ranges.iter().map(|range| StateBatch {
-            first_offset: range.offsets.start,
-            last_offset: range.offsets.end - 1,
-            delivery_state: range.state,
-            delivery_count: range.count,
-        });
-        batches.collect()
+        self.ranges.iter().map(StoredRange::to_batch).collect()
+    }
+
+    /// The batches that `old`, an earlier state, does not have.
+    pub(super) fn batches_not_in(&self, old: &DeliveryState) -> Vec<StateBatch> {
+        let is_new = |range: &&StoredRange| {
+            let index = old.ranges.partition_point(|old| old.offsets.start < range.offsets.start);
+            old.ranges.get(index) != Some(range)
+        };
+        self.ranges.iter().filter(is_new).map(StoredRange::to_batch).collect()
+    }
+
+    pub(super) fn range_count(&self) -> usize {
+        self.ranges.len()
     }
 
     /// Drops the locks, together with the deliveries that they stand for, and the dead-letter causes.

@@ -133,6 +133,11 @@ impl SharePartition {
         DeliveryState::from_ranges(&self.ranges)
     }
 
+    /// The first offset that is not finished.
+    pub fn start_offset(&self) -> i64 {
+        self.ranges.start_offset()
+    }
+
     /// The offset at which to read the log for the next acquisition, or `None` if the window has no available record.
     pub fn next_offset(&self) -> Option<i64> {
         let mut window = self.ranges.within(self.ranges.start_offset()..self.window_end());
@@ -265,6 +270,17 @@ impl SharePartition {
             self.record_change(has_changed && *kind != AcknowledgeType::Renew);
         }
         Ok(())
+    }
+
+    /// Undoes the acquisition of records that were never sent, so that it uses none of their attempts. Nothing has to be
+    /// saved, because the saved state does not count a delivery in progress.
+    pub fn withdraw(&mut self, member_id: &str, unsent: &[AcquiredRange]) {
+        for AcquiredRange { offsets, delivery_count } in unsent {
+            self.ranges.update(offsets.clone(), |delivery| {
+                let is_same_delivery = delivery.is_held_by(member_id) && delivery.count == *delivery_count;
+                is_same_delivery.then(|| Delivery { status: Status::Available, count: delivery_count - 1 })
+            });
+        }
     }
 
     /// Releases all records that a member holds.

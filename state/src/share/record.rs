@@ -1,4 +1,7 @@
 //! Encodes and decodes the records of `__share_group_state`, in Kafka's format.
+//!
+//! An update's key is followed by its slot number, unless that is 0. Compaction would otherwise keep only the last update.
+//! Readers that do not know the slot ignore it, as they do any bytes after a key.
 
 use bytes::Bytes;
 use protocol::internal::{self, ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, Versioned};
@@ -15,8 +18,8 @@ const VALUE_VERSION: i16 = 0;
 pub enum ShareStateRecord {
     /// Replaces a share partition's state, or deletes it.
     Snapshot(SharePartitionKey, Option<Snapshot>),
-    /// A change to the last snapshot. Only Apache Kafka writes these.
-    Update(SharePartitionKey, ShareUpdateValue),
+    /// A change to the last snapshot with its slot number, or the slot's tombstone.
+    Update(SharePartitionKey, u16, Option<ShareUpdateValue>),
 }
 
 /// The whole state of a share partition.
@@ -32,16 +35,17 @@ pub struct Snapshot {
 impl ShareStateRecord {
     /// Returns the key and the value, which is `None` for a tombstone.
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
-        let (Self::Snapshot(key, _) | Self::Update(key, _)) = self;
+        let (Self::Snapshot(key, _) | Self::Update(key, ..)) = self;
         let SharePartitionKey { group_id, topic_id, partition } = key.clone();
         match self {
             Self::Snapshot(_, snapshot) => {
                 let key = ShareSnapshotKey { group_id, topic_id, partition };
                 (internal::encode(&key, SNAPSHOT_KEY), snapshot.as_ref().map(encode_snapshot))
             }
-            Self::Update(_, update) => {
-                let key = ShareUpdateKey { group_id, topic_id, partition };
-                (internal::encode(&key, UPDATE_KEY), Some(internal::encode(update, VALUE_VERSION)))
+            Self::Update(_, slot, update) => {
+                let mut key = internal::encode(&ShareUpdateKey { group_id, topic_id, partition }, UPDATE_KEY).to_vec();
+                key.extend(slot.to_be_bytes().iter().filter(|_| *slot > 0));
+                (key.into(), update.as_ref().map(|update| internal::encode(update, VALUE_VERSION)))
             }
         }
     }
@@ -49,8 +53,15 @@ impl ShareStateRecord {
     /// Decodes a record. Returns `None` if it is malformed or of an unknown type.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Option<ShareStateRecord> {
         if internal::version_of(key)? == UPDATE_KEY {
-            let ShareUpdateKey { group_id, topic_id, partition } = read(key)?;
-            return Some(Self::Update(SharePartitionKey { group_id, topic_id, partition }, read(value?)?));
+            let decoded: ShareUpdateKey = read(key)?;
+            let suffix = key.get(internal::encode(&decoded, UPDATE_KEY).len()..)?;
+            let slot = suffix.try_into().map_or(0, u16::from_be_bytes);
+            let update = match value {
+                Some(value) => Some(read(value)?),
+                None => None,
+            };
+            let ShareUpdateKey { group_id, topic_id, partition } = decoded;
+            return Some(Self::Update(SharePartitionKey { group_id, topic_id, partition }, slot, update));
         }
         let ShareSnapshotKey { group_id, topic_id, partition } = read(key)?;
         let snapshot = match value {

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
-use test_support::ports::free_port;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::journal_power_loss::erase_journaled_records;
+use test_support::ports::free_port;
 use test_support::topics::create_topic;
 use test_support::transactional_producer::TransactionProtocol;
 use tokio::task::{JoinHandle, JoinSet};

@@ -137,6 +137,19 @@ pub(crate) fn describe_clock_problem(problem: String) -> DescribedConfig {
     }
 }
 
+/// A synthetic DescribeConfigs entry that carries a warning to `ottla doctor` or the console.
+pub(crate) fn describe_warning(finding: &client::health::Finding) -> DescribedConfig {
+    let mut value = client::health::encode_warning(finding);
+    // A group ID alone can fill the longest string that the older versions of the response can hold.
+    value.truncate(value.floor_char_boundary(i16::MAX as usize));
+    DescribedConfig {
+        name: client::health::WARNING_KEY.into(),
+        value: Some(value),
+        documentation: Some("A problem that this broker has found: the check, the message and the remedy."),
+        ..node_authentication_row()
+    }
+}
+
 /// A synthetic DescribeConfigs entry that tells `ottla doctor` that nodes are authenticated only by address.
 fn node_authentication_row() -> DescribedConfig {
     DescribedConfig {

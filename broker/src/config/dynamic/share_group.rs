@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use declared::parse_duration_ms;
-use state::cluster::{ConfigResource, Image};
+use protocol::ErrorCode;
+use state::cluster::{ApiError, ConfigResource, Image, check_topic_name};
 use state::share::DeliveryLimits;
 
 use crate::config::resolved::share_config::{GroupDefault, ShareConfig};
@@ -115,7 +116,6 @@ impl ShareGroupSettings {
 
 /// Checks a group's overrides against the broker's bounds. The error names the bound.
 pub(super) fn check_bounds(broker: &ShareConfig, configs: &BTreeMap<String, String>) -> Result<(), String> {
-    // As in Kafka, the other rules for the topic apply at each write, because they can change at any time.
     if dead_letter_topic(configs).is_some_and(|topic| topic.starts_with("__")) {
         return Err(format!("{DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'"));
     }
@@ -139,6 +139,30 @@ pub(super) fn check_bounds(broker: &ShareConfig, configs: &BTreeMap<String, Stri
         ));
     }
     Ok(())
+}
+
+/// Refuses a new dead-letter topic that no record could be written to. The topic itself is checked at each write, because
+/// it may be created later. A stored name is left alone, so that the group's other settings can still be changed.
+///
+/// # Errors
+/// `INVALID_CONFIG`.
+pub(crate) fn check_dead_letter_topic(
+    broker: &ShareConfig,
+    old: Option<DeadLetterQueue>,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    let is_new = |topic: &&str| old.as_ref().is_none_or(|old| old.topic != *topic);
+    let Some(topic) = dead_letter_topic(configs).filter(is_new) else { return Ok(()) };
+    let prefix = &broker.dead_letter_topic_prefix;
+    let problem = match check_topic_name(topic) {
+        Err(error) => error.message,
+        Ok(()) if topic.starts_with(prefix) => return Ok(()),
+        Ok(()) => format!(
+            "the name must start with '{prefix}'. Use '{prefix}{topic}', or change the brokers' \
+             errors.deadletterqueue.topic.name.prefix."
+        ),
+    };
+    Err(ApiError::new(ErrorCode::INVALID_CONFIG, format!("{DEAD_LETTER_TOPIC}: {problem}")))
 }
 
 fn bounded_keys(broker: &ShareConfig) -> [(&'static str, GroupDefault); 5] {

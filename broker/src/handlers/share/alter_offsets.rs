@@ -6,13 +6,14 @@ use protocol::messages::alter_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{ShareGroupOperation, Topics};
-use state::share::{ShareOperation, SharePartitionKey};
+use state::group::{ShareGroupOperation, Topics, UnstartedTopic};
+use state::share::ShareOperation;
 use tracing::info;
 
 use super::{check_group, error_fields, operate};
 use crate::context::Context;
 use crate::handlers::authorization::default_error;
+use crate::share::mark_known;
 
 type TopicResult = AlterShareGroupOffsetsResponseTopic;
 type PartitionResult = AlterShareGroupOffsetsResponsePartition;
@@ -45,14 +46,19 @@ async fn alter(context: &Context, request: AlterShareGroupOffsetsRequest) -> Res
             });
         results.push(TopicResult { topic_name, topic_id, partitions: partitions.collect() });
     }
-    let group = operate(context, &group_id, ShareGroupOperation::AddTopics(names, Topics::new(image))).await?;
-    let resets = offsets.iter().map(|(&(topic_id, partition), &start_offset)| {
-        let key = SharePartitionKey { group_id: group_id.clone(), topic_id, partition };
-        (key, ShareOperation::Reset { state_epoch: group.epoch, start_offset })
-    });
-    let outcomes = context.broker.share_partitions().coordinators().execute_all(resets.collect()).await;
+    let topics = Topics::new(image);
+    let group = operate(context, &group_id, ShareGroupOperation::AddTopics(names.clone(), topics.clone())).await?;
+    let reset = |start_offset: &i64| ShareOperation::Reset { state_epoch: group.epoch, start_offset: *start_offset };
+    let (partitions, resets) = (context.broker.share_partitions(), offsets.iter().map(|(key, at)| (*key, reset(at))));
+    let outcomes = partitions.coordinators().execute_all(&group_id, resets.collect()).await;
     let failures: BTreeMap<_, _> =
         offsets.keys().zip(outcomes).filter_map(|(key, outcome)| Some((*key, outcome.err()?))).collect();
+    let has_offsets =
+        |topic: &UnstartedTopic| offsets.range((topic.topic_id, 0)..=(topic.topic_id, i32::MAX)).count() > 0;
+    let added = group.unstarted(&names, &topics).filter(|topic| !group.knows(topic.topic_id) && has_offsets(topic));
+    if failures.is_empty() {
+        mark_known(partitions, context.broker.groups(), &group_id, added.collect()).await.map_err(default_error)?;
+    }
     for topic in &mut results {
         for partition in &mut topic.partitions {
             if let Some(code) = failures.get(&(topic.topic_id, partition.partition_index)) {

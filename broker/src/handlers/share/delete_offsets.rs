@@ -9,7 +9,7 @@ use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 use state::group::ShareGroupOperation;
-use state::share::{ShareOperation, SharePartitionKey};
+use state::share::ShareOperation;
 
 use super::{check_group, error_fields, operate};
 use crate::context::Context;
@@ -78,10 +78,9 @@ async fn delete_state(
 ) -> Result<(), ErrorCode> {
     let (image, mut deletions) = (context.broker.image(), Vec::new());
     for topic in topic_ids.into_iter().filter_map(|topic_id| image.topic_by_id(topic_id)) {
-        let key = |partition| SharePartitionKey { group_id: group_id.to_owned(), topic_id: topic.id, partition };
-        deletions.extend((0..topic.partition_count()).map(|partition| (key(partition), ShareOperation::Delete)));
+        deletions.extend((0..topic.partition_count()).map(|partition| ((topic.id, partition), ShareOperation::Delete)));
     }
-    let results = context.broker.share_partitions().coordinators().execute_all(deletions).await;
+    let results = context.broker.share_partitions().coordinators().execute_all(group_id, deletions).await;
     // The state of a topic that was deleted meanwhile is removed with the topic.
     let mut errors = results.into_iter().filter_map(Result::err);
     errors.find(|code| *code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).map_or(Ok(()), Err)

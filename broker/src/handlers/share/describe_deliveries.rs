@@ -9,11 +9,11 @@ use protocol::ErrorCode;
 use protocol::messages::describe_share_deliveries::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, Image};
-use state::share::{DeliverySummary, ShareOperation, SharePartitionKey};
+use state::share::DeliverySummary;
 use tokio::time::timeout;
 
 use super::check_group;
-use super::describe_offsets::visible_topics;
+use super::describe_offsets::{find, visible_topics};
 use crate::cluster::LatencyClass;
 use crate::context::Context;
 use crate::partition::PartitionKey;
@@ -35,7 +35,8 @@ pub(crate) async fn handle(
 async fn describe(context: &Context, group_id: String) -> Result<Vec<PartitionDeliveries>, ApiError> {
     check_group(context, Operation::Describe, &group_id)?;
     let (image, mut by_leader) = (context.broker.image(), BTreeMap::<i32, BTreeSet<PartitionKey>>::new());
-    for topic in visible_topics(context, &group_id).await?.iter().filter_map(|topic| image.topic(&topic.topic_name)) {
+    let topics = visible_topics(context, &find(context, &group_id).await?);
+    for topic in topics.iter().filter_map(|topic| image.topic(&topic.topic_name)) {
         for index in 0..topic.partition_count() {
             if let Some(partition) = topic.partition(index).filter(|partition| image.is_active(partition.leader)) {
                 by_leader.entry(partition.leader).or_default().insert((topic.id, index));
@@ -48,11 +49,7 @@ async fn describe(context: &Context, group_id: String) -> Result<Vec<PartitionDe
         found.extend(loaded.into_iter().filter(|counts| keys.remove(&(counts.topic_id, counts.partition))));
         unloaded.extend(keys);
     }
-    let operation = |&(topic_id, partition): &PartitionKey| {
-        (SharePartitionKey { group_id: group_id.clone(), topic_id, partition }, ShareOperation::Describe)
-    };
-    let coordinators = context.broker.share_partitions().coordinators();
-    let saved = coordinators.execute_all(unloaded.iter().map(operation).collect()).await;
+    let saved = context.broker.share_partitions().coordinators().describe_all(&group_id, &unloaded).await;
     let saved = unloaded.into_iter().zip(saved).filter_map(|(key, state)| Some((key, state.ok()?.delivery.summary())));
     found.extend(saved.map(|(key, summary)| to_wire(key, summary)));
     Ok(found)

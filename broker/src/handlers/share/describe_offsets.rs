@@ -6,14 +6,13 @@ use protocol::messages::describe_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::ShareGroupOperation;
-use state::share::{ShareOperation, SharePartitionKey};
+use state::group::{ShareGroup, ShareGroupOperation};
 
 use super::{check_group, error_fields, operate};
 use crate::context::Context;
 use crate::handlers::authorization::default_error;
 use crate::partition::PartitionKey;
-use crate::share::end_offsets;
+use crate::share::{PartitionProgress, read_progress};
 
 type RequestedTopic = DescribeShareGroupOffsetsRequestTopic;
 type TopicResult = DescribeShareGroupOffsetsResponseTopic;
@@ -41,9 +40,16 @@ async fn describe(
     topics: Option<Vec<RequestedTopic>>,
 ) -> Result<Vec<TopicResult>, ApiError> {
     check_group(context, Operation::Describe, group_id)?;
-    let topics = match topics {
-        Some(topics) if super::is_valid_group_id(group_id) => topics,
-        _ => visible_topics(context, group_id).await?,
+    let (group, topics) = match topics {
+        // Any broker answers for listed partitions, so the group may be out of reach.
+        Some(topics) if super::is_valid_group_id(group_id) => {
+            (find(context, group_id).await.unwrap_or_default(), topics)
+        }
+        _ => {
+            let group = find(context, group_id).await?;
+            let topics = visible_topics(context, &group);
+            (group, topics)
+        }
     };
     let (image, mut results, mut keys) = (context.broker.image(), Vec::new(), Vec::new());
     for RequestedTopic { topic_name, partitions } in topics {
@@ -58,7 +64,7 @@ async fn describe(
             partitions.into_iter().map(|partition_index| PartitionResult { partition_index, ..not_started.clone() });
         results.push(TopicResult { topic_name, topic_id, partitions: partitions.collect() });
     }
-    let found = look_up(context, group_id, keys).await;
+    let found = look_up(context, group_id, &group, keys).await;
     for topic in &mut results {
         for partition in &mut topic.partitions {
             if let Some(found) = found.get(&(topic.topic_id, partition.partition_index)) {
@@ -69,43 +75,42 @@ async fn describe(
     Ok(results)
 }
 
-/// The group's topics that the client may describe. As in Kafka, an unknown group has none.
-pub(super) async fn visible_topics(context: &Context, group_id: &str) -> Result<Vec<RequestedTopic>, ApiError> {
-    let group = match operate(context, group_id, ShareGroupOperation::Describe).await {
-        Err(error) if error.error == ErrorCode::GROUP_ID_NOT_FOUND => return Ok(Vec::new()),
-        group => group?,
-    };
+/// As in Kafka, an unknown group is described like one without topics.
+pub(super) async fn find(context: &Context, group_id: &str) -> Result<ShareGroup, ApiError> {
+    match operate(context, group_id, ShareGroupOperation::Describe).await {
+        Err(error) if error.error == ErrorCode::GROUP_ID_NOT_FOUND => Ok(ShareGroup::default()),
+        group => group,
+    }
+}
+
+/// The group's topics that the client may describe.
+pub(super) fn visible_topics(context: &Context, group: &ShareGroup) -> Vec<RequestedTopic> {
     let image = context.broker.image();
-    let visible = group.topics.into_iter().filter(|(topic_id, (name, _))| {
-        image.topic_by_id(*topic_id).is_some() && context.authorize_quietly(Operation::Describe, Resource::topic(name))
+    let topics = group.topics.keys().filter_map(|topic_id| image.topic_by_id(*topic_id));
+    let visible = topics.filter(|topic| context.authorize_quietly(Operation::Describe, Resource::topic(&topic.name)));
+    let all_partitions = visible.map(|topic| RequestedTopic {
+        topic_name: topic.name.to_string(),
+        partitions: (0..topic.partition_count()).collect(),
     });
-    Ok(visible
-        .map(|(_, (topic_name, count))| RequestedTopic { topic_name, partitions: (0..count).collect() })
-        .collect())
+    all_partitions.collect()
 }
 
 async fn look_up(
     context: &Context,
     group_id: &str,
+    group: &ShareGroup,
     mut keys: Vec<PartitionKey>,
 ) -> BTreeMap<PartitionKey, PartitionResult> {
     keys.sort_unstable();
     keys.dedup();
-    let operation = |&(topic_id, partition): &PartitionKey| {
-        (SharePartitionKey { group_id: group_id.to_owned(), topic_id, partition }, ShareOperation::Describe)
-    };
-    let states =
-        context.broker.share_partitions().coordinators().execute_all(keys.iter().map(operation).collect()).await;
-    let ends =
-        end_offsets(context.broker.cluster(), if context.version >= FIRST_LAG_VERSION { &keys } else { &[] }).await;
-    let results = keys.into_iter().zip(states).map(|(key, state)| {
+    let needs_lag = context.version >= FIRST_LAG_VERSION;
+    let found = read_progress(context.broker.share_partitions(), group_id, group, &keys, needs_lag).await;
+    let results = keys.into_iter().zip(found).map(|(key, progress)| {
         let mut result = PartitionResult { partition_index: key.1, start_offset: -1, ..Default::default() };
-        match state {
-            Ok(state) => {
-                (result.start_offset, result.leader_epoch) = (state.delivery.start_offset(), state.leader_epoch.max(0));
-                let lag =
-                    |end: &i64| (end - result.start_offset).saturating_sub(state.delivery.finished_count()).max(0);
-                result.lag = ends.get(&key).filter(|_| state.delivery.is_started()).map_or(-1, lag);
+        match progress {
+            Ok(PartitionProgress { start_offset, leader_epoch, lag, .. }) => {
+                (result.start_offset, result.leader_epoch, result.lag) =
+                    (start_offset, leader_epoch, lag.unwrap_or(-1));
             }
             Err(code) => (result.error_code, result.error_message) = error_fields(Err(default_error(code))),
         }

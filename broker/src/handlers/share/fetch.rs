@@ -11,7 +11,7 @@ use protocol::ErrorCode;
 use protocol::messages::share_fetch::*;
 use state::acl::Operation;
 use state::cluster::ApiError;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::warn;
 
 use super::acknowledgements::{CLOSE_EPOCH, OPEN_EPOCH, PendingAcknowledgements, WireBatch, WireBatches, moved_leader};
@@ -22,11 +22,14 @@ use crate::handlers::authorization::default_error;
 use crate::handlers::fetch::SHORT_WAIT;
 use crate::partition::{FetchWaiter, PartitionKey};
 use crate::share::{
-    ConnectionSessions, DeliveredRecords, DeliveryRequest, PendingSave, SharePartitionLease, ShareSession,
+    ConnectionSessions, DeliveredRecords, DeliveryRequest, FetchPass, PendingSave, RECHECK_INTERVAL, Receipt,
+    SharePartitionLease, ShareSession,
 };
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
+/// The pause after records could not be read or held. They are available again at once, so the fetch would spin.
+const FAILURE_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The records or the error of each partition that has either.
 type Deliveries = BTreeMap<PartitionKey, Result<DeliveredRecords, ErrorCode>>;
@@ -59,6 +62,7 @@ struct ShareFetch {
     context: Context,
     session: Arc<ShareSession>,
     settings: ShareGroupSettings,
+    receipt: Arc<Receipt>,
     /// The partitions to fetch from, in order.
     partitions: Vec<PartitionKey>,
     /// The partitions that the request adds to the session, which the response must list.
@@ -94,9 +98,7 @@ impl ShareFetch {
             partitions = session.update(&added, &forgotten).map_err(default_error)?;
         }
         added.retain(|key| partitions.binary_search(key).is_ok());
-        // Start with another partition each time, so that a busy one does not starve the rest.
-        let rotation = (epoch.unsigned_abs() as usize).checked_rem(partitions.len()).unwrap_or(0);
-        partitions.rotate_left(rotation);
+        session.rotate(&mut partitions);
 
         let settings = context.broker.share_partitions().settings(session.group_id());
         let mut acknowledgements =
@@ -108,6 +110,7 @@ impl ShareFetch {
         let limit_bytes = context.broker.config().fetch_max_bytes.min(quota_bytes);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(limit_bytes);
         let fetch = ShareFetch {
+            receipt: Receipt::new(&context.connection.output_drains),
             context,
             session,
             settings,
@@ -146,8 +149,8 @@ impl ShareFetch {
             // Register the waiter before reading, so that a change just after the read still wakes this fetch.
             let waiter = FetchWaiter::new(self.min_bytes);
             self.session.register(&waiter);
-            let (leases, mut deliveries) = self.resolve();
-            leases.iter().for_each(|(_, lease)| lease.register(&waiter));
+            let mut pass = FetchPass::new(&self.settings, &waiter);
+            let (leases, mut deliveries) = self.resolve(&mut pass);
             let is_last_try = Instant::now() >= deadline || self.session.is_closed();
             let readable_bytes =
                 if is_last_try || self.min_bytes <= 1 { None } else { Some(self.readable_bytes(&leases).await) };
@@ -164,17 +167,22 @@ impl ShareFetch {
             if must_respond {
                 return deliveries;
             }
+            drop(leases);
+            if deliveries.values().any(|delivery| matches!(delivery, Err(ErrorCode::KAFKA_STORAGE_ERROR))) {
+                sleep_until(deadline.min(Instant::now() + FAILURE_BACKOFF)).await;
+            }
+            let wake_at = if pass.is_complete() { deadline } else { deadline.min(Instant::now() + RECHECK_INTERVAL) };
             // After a timeout, try once more.
-            let _ = timeout_at(deadline, waiter.wait()).await;
+            let _ = timeout_at(wake_at, waiter.wait()).await;
         }
     }
 
     /// Returns the share partitions to read, and the errors of the other partitions. Authorization is checked every
     /// time, because a permission can be revoked during a session.
-    fn resolve(&self) -> (Vec<(PartitionKey, Arc<SharePartitionLease>)>, Deliveries) {
+    fn resolve(&self, pass: &mut FetchPass<'_>) -> (Vec<(PartitionKey, Arc<SharePartitionLease>)>, Deliveries) {
         let (mut leases, mut errors) = (Vec::new(), Deliveries::new());
         for key in self.partitions.iter().copied() {
-            match self.context.check_topic(Operation::Read, "", key.0).and_then(|()| self.session.lease(key)) {
+            match self.context.check_topic(Operation::Read, "", key.0).and_then(|()| self.session.lease(key, pass)) {
                 Ok(lease) => leases.extend(lease.map(|lease| (key, lease))),
                 Err(code) => drop(errors.insert(key, Err(code))),
             }
@@ -196,6 +204,8 @@ impl ShareFetch {
         let mut request = DeliveryRequest {
             session: &self.session,
             settings: &self.settings,
+            receipt: &self.receipt,
+            is_first: true,
             max_records: self.max_records,
             max_bytes: self.max_bytes,
             is_record_limit: self.is_record_limit,
@@ -209,6 +219,9 @@ impl ShareFetch {
             if let Ok(delivered) = &delivery {
                 if delivered.acquired.is_empty() {
                     continue;
+                }
+                if std::mem::take(&mut request.is_first) {
+                    self.session.on_served_first(*key);
                 }
                 request.max_records -= delivered.count();
                 request.max_bytes = request.max_bytes.saturating_sub(delivered.records.len());
@@ -249,6 +262,7 @@ impl ShareFetch {
             ..Default::default()
         };
         partitions.into_iter().for_each(|(key, data)| self.push_partition(&mut response, key, data));
+        self.receipt.on_response();
         response
     }
 

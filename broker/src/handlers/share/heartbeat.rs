@@ -1,19 +1,25 @@
 //! ShareGroupHeartbeat: joins, stays in or leaves a share group.
 
+use std::sync::Arc;
+
+use protocol::ErrorCode;
 use protocol::messages::share_group_heartbeat::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 use state::group::{GroupRequest, GroupResponse, ShareHeartbeatRequest, ShareHeartbeatResponse, Topics};
 
 use super::{check_group, check_ids, invalid_request};
+use crate::broker::Broker;
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
 use crate::handlers::authorization::default_error;
+use crate::share::{StartFailure, save_start_offsets};
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 
-/// Handles a heartbeat. If it changes the group, the response waits until the change is durable.
+/// Handles a heartbeat. If it changes the group, the response waits until the change is durable. An
+/// assignment also waits for its start offsets.
 pub(crate) async fn handle(
     context: Context,
     request: ShareGroupHeartbeatRequest,
@@ -35,14 +41,51 @@ pub(crate) async fn handle(
         session_timeout_ms: settings.session_timeout_ms,
         max_size: broker.config().share.max_group_size,
     };
+    let (broker, mut leave) = (Arc::clone(broker), heartbeat.clone());
+    leave.member_epoch = LEAVE_EPOCH;
     let submitted = broker.groups().submit(&group_id, GroupRequest::ShareHeartbeat(Box::new(heartbeat))).await;
     HandlerOutcome::defer(async move {
-        let reply = async { expect_response!(submitted?.await, GroupResponse::ShareHeartbeat) };
-        match reply.await.map_err(default_error).flatten() {
+        let reply = async {
+            let reply = async { expect_response!(submitted?.await, GroupResponse::ShareHeartbeat) };
+            let reply = reply.await.map_err(default_error)??;
+            if reply.has_unstarted_topics {
+                start_topics(broker, leave, reply.assignment.is_some()).await?;
+            }
+            Ok(reply)
+        };
+        match reply.await {
             Ok(reply) => response(reply, member_id, settings.heartbeat_interval_ms),
             Err(error) => error_response(error),
         }
     })
+}
+
+/// Saves the start offsets of a member's topics. `leave` is the heartbeat that removes the member if they do not fit.
+async fn start_topics(broker: Arc<Broker>, leave: ShareHeartbeatRequest, must_wait: bool) -> Result<(), ApiError> {
+    let (partitions, groups) = (Arc::clone(broker.share_partitions()), Arc::clone(broker.groups()));
+    let (group_id, member_id) = (leave.group_id.clone(), leave.member_id.clone());
+    let saving =
+        tokio::spawn(async move { save_start_offsets(&partitions, &groups, &group_id, &member_id, must_wait).await });
+    if !must_wait {
+        return Ok(());
+    }
+    match saving.await.unwrap_or(Err(StartFailure::Unavailable)) {
+        Ok(()) => Ok(()),
+        Err(StartFailure::Unavailable) => {
+            let message = "The group's start offsets are not saved yet. Check the ISR of __share_group_state.";
+            Err(ApiError::new(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, message))
+        }
+        Err(StartFailure::NoMemory) => {
+            let group_id = leave.group_id.clone();
+            // If this fails, the member's session expires instead.
+            if let Ok(left) = broker.groups().submit(&group_id, GroupRequest::ShareHeartbeat(Box::new(leave))).await {
+                let _ = left.await;
+            }
+            let message = "The broker has no memory for the group's state in all partitions of its topics. Raise \
+                           ottla.memory.limit, or delete unused share groups.";
+            Err(ApiError::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+        }
+    }
 }
 
 fn validate(context: &Context, request: &ShareGroupHeartbeatRequest) -> Result<(), ApiError> {

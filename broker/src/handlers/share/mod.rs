@@ -15,11 +15,10 @@ pub(crate) mod state_operation;
 use protocol::ErrorCode;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{GroupRequest, GroupResponse, ShareGroup, ShareGroupOperation};
+use state::group::{ShareGroup, ShareGroupOperation};
 
 use super::authorization::default_error;
 use crate::context::Context;
-use crate::coordinator::expect_response;
 use crate::features::{SHARE_GROUPS_VERSION, require_finalized};
 
 /// The length of a UUID, which is what clients use.
@@ -56,9 +55,7 @@ async fn operate(context: &Context, group_id: &str, operation: ShareGroupOperati
     if !is_valid_group_id(group_id) {
         return Err(default_error(ErrorCode::INVALID_GROUP_ID));
     }
-    let request = GroupRequest::ShareGroup(group_id.to_owned(), operation);
-    let response = context.broker.groups().submit(group_id, request).await.map_err(default_error)?;
-    expect_response!(response.await, GroupResponse::ShareGroup).map_err(default_error)?
+    context.broker.groups().operate_share_group(group_id, operation).await
 }
 
 /// Splits a result into the error fields of a response.

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use client::health::{Finding, WARNING_KEY, decode_warning};
+use protocol::api::Request;
+use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
@@ -17,13 +20,14 @@ use crate::backup::status_without_bucket;
 use crate::broker::Broker;
 use crate::metrics;
 
-/// The timeout for DescribeLogDirs. It is short because the page should show an unresponsive broker promptly.
-const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for each broker. It is short because the page should show an unresponsive broker promptly.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
+const BROKER_RESOURCE_TYPE: i8 = 4;
 
 pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError> {
     let (broker, image) = (session.broker(), session.image());
     session.require(Operation::Describe, Resource::CLUSTER)?;
-    let (quorum_view, disks) = tokio::join!(QuorumView::fetch(session), disks(session));
+    let (quorum_view, disks, warnings) = tokio::join!(QuorumView::fetch(session), disks(session), warnings(session));
     let node = |node: &BrokerRegistration| {
         json!({
             "id": node.broker_id,
@@ -43,6 +47,7 @@ pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError
         Some(backup) => backup.describe(0).await,
         None => status_without_bucket(broker.cluster()),
     }));
+    findings.extend(warnings);
     let ready = session.health().check_ready();
     let partitions = broker.partitions();
     let logs_bytes: u64 = partitions.all().iter().map(|partition| partition.log().size_bytes()).sum();
@@ -76,12 +81,32 @@ fn listener(listener: &Listener) -> Value {
 
 /// Describes the log directories of all unfenced brokers. Brokers that do not respond in time are omitted.
 async fn disks(session: &ConsoleSession) -> BTreeMap<i32, DescribeLogDirsResponse> {
+    ask_each_broker(session, |_| DescribeLogDirsRequest { topics: Some(Vec::new()) }).await
+}
+
+/// The warnings that the brokers report to `ottla doctor` too.
+async fn warnings(session: &ConsoleSession) -> Vec<Finding> {
+    let request = |broker_id: i32| {
+        let resource = DescribeConfigsResource {
+            resource_type: BROKER_RESOURCE_TYPE,
+            resource_name: broker_id.to_string(),
+            configuration_keys: Some(vec![WARNING_KEY.to_owned()]),
+        };
+        DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
+    };
+    let results = ask_each_broker(session, request).await.into_values().flat_map(|response| response.results);
+    results.flat_map(|result| result.configs).filter_map(|entry| Some(decode_warning(&entry.value?))).collect()
+}
+
+async fn ask_each_broker<R>(session: &ConsoleSession, request: impl Fn(i32) -> R) -> BTreeMap<i32, R::Response>
+where
+    R: Request<Response: Send> + Send + Sync + 'static,
+{
     let mut requests = JoinSet::new();
     for broker_id in session.brokers() {
-        let session = session.clone();
+        let (session, request) = (session.clone(), request(broker_id));
         requests.spawn(crate::panics::contained(async move {
-            let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
-            let response = timeout(LOG_DIRS_TIMEOUT, session.send_to(broker_id, &request)).await;
+            let response = timeout(BROKER_TIMEOUT, session.send_to(broker_id, &request)).await;
             response.ok().and_then(Result::ok).map(|response| (broker_id, response))
         }));
     }

@@ -27,22 +27,14 @@ pub(super) struct Destination {
 impl Destination {
     /// Applies Kafka's rules for dead-letter topics, and creates the topic if they allow it.
     pub(super) async fn resolve(cluster: &Arc<Cluster>, name: &str, source_partition: i32) -> Result<Self, Problem> {
-        let config = Arc::clone(&cluster.config());
-        if !name.starts_with(&config.share.dead_letter_topic_prefix) {
-            return Err(Problem::WrongPrefix(config.share.dead_letter_topic_prefix.clone()));
-        }
+        check(cluster, name)?;
         if cluster.image().topic(name).is_none() {
-            if !config.share.creates_dead_letter_topics {
-                return Err(Problem::MissingTopic);
-            }
             cluster.create_dead_letter_topic(name).await.map_err(Problem::CreationFailed)?;
+            check(cluster, name)?;
         }
         let (image, not_applied) = (cluster.image(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         let topic = image.topic(name).ok_or_else(|| Problem::CreationFailed(default_error(not_applied)))?;
-        let topic_config = config.topic_config(image.topic_configs(name));
-        if !topic_config.accepts_dead_letters {
-            return Err(Problem::NotEnabled);
-        }
+        let topic_config = cluster.config().topic_config(image.topic_configs(name));
         Ok(Destination {
             topic_id: topic.id,
             partition: source_partition % topic.partition_count(),
@@ -74,6 +66,19 @@ impl Destination {
     fn leader(&self, image: &Image) -> Option<i32> {
         let leader = image.topic_by_id(self.topic_id)?.partition(self.partition)?.leader;
         image.is_active(leader).then_some(leader)
+    }
+}
+
+/// Checks that the topic `name` accepts dead-letter records, or may be created.
+pub(super) fn check(cluster: &Cluster, name: &str) -> Result<(), Problem> {
+    let (config, image) = (cluster.config(), cluster.image());
+    if !name.starts_with(&config.share.dead_letter_topic_prefix) {
+        return Err(Problem::WrongPrefix(config.share.dead_letter_topic_prefix.clone()));
+    }
+    match image.topic(name) {
+        None if !config.share.creates_dead_letter_topics => Err(Problem::MissingTopic),
+        Some(_) if !config.topic_config(image.topic_configs(name)).accepts_dead_letters => Err(Problem::NotEnabled),
+        _ => Ok(()),
     }
 }
 

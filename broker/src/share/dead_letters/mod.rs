@@ -25,6 +25,7 @@ use self::destination::Destination;
 use self::problem::Problem;
 use super::leader::ShareLeader;
 use super::registry::SharePartitions;
+use crate::cluster::Cluster;
 use crate::config::DeadLetterQueue;
 use crate::mutex::lock;
 
@@ -93,6 +94,13 @@ impl DeadLetterQueues {
         let previous = status.problem.replace((discriminant(problem), Instant::now()));
         previous.is_none_or(|(kind, seen_at)| kind != discriminant(problem) || seen_at.elapsed() > PROBLEM_RETENTION)
     }
+}
+
+/// The name of a group's dead-letter topic and a description with the remedy, if its settings rule out any write.
+pub(super) fn unusable_queue(cluster: &Cluster, group_id: &str) -> Option<(String, String)> {
+    let queue = DeadLetterQueue::of(&cluster.image(), group_id)?;
+    let problem = destination::check(cluster, &queue.topic).err()?;
+    Some((queue.topic, problem.to_string()))
 }
 
 /// Writes the share partition's dead-letter records until it is closed.

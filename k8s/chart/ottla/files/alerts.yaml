@@ -96,6 +96,13 @@ groups:
           severity: warning
         annotations:
           summary: 'Consumer lag exceeds five minutes on a partition.'
+      - alert: OttlaShareGroupStalled
+        expr: 'ottla_share_group_stalled_seconds > 300'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A share group has finished no record of a partition with lag for five minutes. Run ottla doctor.'
       - alert: KafkaProducerLatencyHigh
         expr: 'kafka_producer_request_latency_avg > 1000'
         for: 5m

@@ -8,19 +8,17 @@ use protocol::ErrorCode;
 
 use super::assignor::{Subscriber, assign};
 use super::group::{ShareGroup, ShareMember};
-use super::{JOIN_EPOCH, ShareHeartbeatRequest};
+use super::{JOIN_EPOCH, ShareHeartbeatRequest, ShareHeartbeatResponse};
 use crate::cluster::ApiError;
 use crate::group::RebalanceReason;
-use crate::group::record::{Assignment, ShareAssignment, ShareMemberMetadata, ShareRecord};
+use crate::group::record::{ShareAssignment, ShareMemberMetadata, ShareRecord};
 
 /// The effect of one heartbeat.
 pub(super) struct HeartbeatPlan {
     pub(super) records: Vec<ShareRecord>,
     /// The new group epoch and its cause, if the heartbeat starts one.
     pub(super) rebalance: Option<(i32, RebalanceReason)>,
-    pub(super) member_epoch: i32,
-    /// The assignment to send, unless the member already has it.
-    pub(super) assignment: Option<Assignment>,
+    pub(super) response: ShareHeartbeatResponse,
 }
 
 /// Plans the heartbeat of a member that joins or stays. `topics_may_differ` is false if the group has already been
@@ -58,7 +56,9 @@ pub(super) fn plan(
             rebalance = Some((epoch.epoch, reason));
             records.push(ShareRecord::Epoch(Some(epoch)));
         }
-        records.extend(super::topics_record(group, names.iter().map(|name| name.as_str()), &request.topics));
+        let was_subscribed =
+            |name: &String| group.members.values().any(|old| old.metadata.topic_names.binary_search(name).is_ok());
+        records.extend(super::topics_record(group, names.into_iter(), was_subscribed, &request.topics));
     }
     if existing.is_none() || metadata != member.metadata {
         records.push(ShareRecord::Member(member_id.clone(), Some(metadata.clone())));
@@ -91,7 +91,12 @@ pub(super) fn plan(
         let next = ShareAssignment { epoch, previous_epoch: request.member_epoch, partitions: target.clone() };
         records.push(ShareRecord::Current(member_id.clone(), Some(next)));
     }
-    Ok(HeartbeatPlan { records, rebalance, member_epoch: epoch, assignment: needs_assignment.then_some(target) })
+    let response = ShareHeartbeatResponse {
+        member_epoch: epoch,
+        assignment: needs_assignment.then_some(target),
+        has_unstarted_topics: group.unstarted(&metadata.topic_names, &request.topics).next().is_some(),
+    };
+    Ok(HeartbeatPlan { records, rebalance, response })
 }
 
 /// Returns the member, or `None` for a new one.

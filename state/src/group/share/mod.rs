@@ -2,6 +2,8 @@
 //!
 //! A share group has no committed offsets and never expires. Its progress is kept by share coordinators
 //! (`state/src/share/`); the group only lists the topics in which it may have progress, so that it can be deleted.
+//! A heartbeat reports that start offsets are missing; the broker then saves them, and confirms that with
+//! [`ShareGroupOperation::Started`].
 //! A group ID names either a share group or a group of another type.
 
 mod assignor;
@@ -13,7 +15,7 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 
-pub use group::{ShareGroup, ShareMember};
+pub use group::{ShareGroup, ShareMember, UnstartedTopic};
 
 use super::call_context::CallContext;
 use super::record::{Assignment, GroupRecord, ShareRecord};
@@ -60,6 +62,8 @@ pub struct ShareHeartbeatResponse {
     pub member_epoch: i32,
     /// The member's assignment; `None` if unchanged.
     pub assignment: Option<Assignment>,
+    /// Whether any of the member's topics is [unstarted](ShareGroup::unstarted).
+    pub has_unstarted_topics: bool,
 }
 
 /// An administrative operation on a share group. Each returns the group as it was before.
@@ -69,6 +73,10 @@ pub enum ShareGroupOperation {
     Describe,
     /// Prepares an empty or new group for a reset of its offsets in the named topics.
     AddTopics(Vec<String>, Topics),
+    /// Confirms that every partition of these topics has delivery state.
+    Started(Vec<UnstartedTopic>),
+    /// Makes the next heartbeats check the start offsets again, because delivery state has gone missing.
+    CheckStartOffsets,
     /// Forgets topics whose delivery state has been deleted.
     RemoveTopics(BTreeSet<Uuid>),
 }
@@ -126,7 +134,11 @@ impl ShareGroups {
                 return Err(heartbeat::unknown_member(request));
             }
             remove_members(group_id, group, &[&request.member_id], RebalanceReason::MemberLeft, ctx);
-            return Ok(ShareHeartbeatResponse { member_epoch: LEAVE_EPOCH, assignment: None });
+            return Ok(ShareHeartbeatResponse {
+                member_epoch: LEAVE_EPOCH,
+                assignment: None,
+                has_unstarted_topics: false,
+            });
         }
         let topics_may_differ = self.checked_topics.get(group_id) != Some(&request.topics);
         let plan = heartbeat::plan(group, request, topics_may_differ, ctx.now.wall_ms)?;
@@ -142,11 +154,11 @@ impl ShareGroups {
             (group_id.clone(), request.member_id.clone()),
             Some(ctx.after_ms(request.session_timeout_ms)),
         );
-        Ok(ShareHeartbeatResponse { member_epoch: plan.member_epoch, assignment: plan.assignment })
+        Ok(plan.response)
     }
 
     pub(super) fn operate(
-        &self,
+        &mut self,
         group_id: &str,
         operation: &ShareGroupOperation,
         others: &mut GroupRegistry,
@@ -158,9 +170,26 @@ impl ShareGroups {
                 let group = self.find_or_allow_new(group_id, others, ctx)?.cloned().unwrap_or_default();
                 group.check_empty()?;
                 let mut records = vec![ShareRecord::Epoch(Some(group.next_epoch(group.metadata_hash)))];
-                records.extend(topics_record(&group, names.iter().map(String::as_str), topics));
+                records.extend(topics_record(&group, names.iter(), |_| false, topics));
                 self.log_if_admitted(group_id, records, others, ctx)?;
                 Ok(group)
+            }
+            ShareGroupOperation::Started(started) => {
+                let group = self.find(group_id, others)?.clone();
+                let mut listed = group.topics.clone();
+                for UnstartedTopic { topic_id, partitions } in started {
+                    let Some((_, count)) = listed.get_mut(topic_id) else { continue };
+                    *count = (*count).max(*partitions);
+                    if let Some(group) = self.groups.get_mut(group_id).filter(|group| !group.members.is_empty()) {
+                        group.started.insert(*topic_id, *partitions);
+                    }
+                }
+                log(group_id, (listed != group.topics).then_some(ShareRecord::Topics(Some(listed))), ctx);
+                Ok(group)
+            }
+            ShareGroupOperation::CheckStartOffsets => {
+                self.groups.get_mut(group_id).into_iter().for_each(|group| group.started.clear());
+                self.find(group_id, others).cloned()
             }
             ShareGroupOperation::RemoveTopics(topic_ids) => {
                 let group = self.find(group_id, others)?;
@@ -336,11 +365,19 @@ fn remove_members(
     log(group_id, [ShareRecord::Epoch(Some(epoch))].into_iter().chain(assigned), ctx);
 }
 
-/// The record that adds the named topics to those of the group, if it lacks any of their partitions.
-fn topics_record<'a>(group: &ShareGroup, names: impl Iterator<Item = &'a str>, topics: &Topics) -> Option<ShareRecord> {
+/// The record that adds the named topics to those of the group, if it lacks any of their partitions. A topic that the
+/// group does not list yet is known at once if `was_subscribed`, because it was then created after the subscription.
+fn topics_record<'a>(
+    group: &ShareGroup,
+    names: impl Iterator<Item = &'a String>,
+    was_subscribed: impl Fn(&String) -> bool,
+    topics: &Topics,
+) -> Option<ShareRecord> {
     let mut listed = group.topics.clone();
     for (name, (topic_id, partitions)) in names.filter_map(|name| Some((name, topics.get(name)?))) {
-        listed.insert(topic_id, (name.to_owned(), i32::try_from(partitions).unwrap_or(i32::MAX)));
+        let is_known = if listed.contains_key(&topic_id) { group.knows(topic_id) } else { was_subscribed(name) };
+        let partitions = if is_known { i32::try_from(partitions).unwrap_or(i32::MAX) } else { 0 };
+        listed.insert(topic_id, (name.clone(), partitions));
     }
     (listed != group.topics).then_some(ShareRecord::Topics(Some(listed)))
 }
