@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use protocol::records::{Batch, BatchError};
+use protocol::records::{Batch, BatchError, RecordSet};
 
 use crate::error::{Failure, Outcome};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
@@ -122,11 +122,16 @@ fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Re
 
 /// Writes the records of a batch. The inner error reports a corrupt batch.
 fn write_records(out: &mut impl Write, batch: &Batch<'_>) -> io::Result<Result<(), BatchError>> {
-    let set = match batch.records(BATCH_MAX_BYTES) {
-        Ok(set) => set,
-        Err(error) => return Ok(Err(error)),
-    };
-    for record in &set {
+    for piece in batch.record_pieces(BATCH_MAX_BYTES) {
+        if let Err(error) = piece.map_or_else(|error| Ok(Err(error)), |piece| write_piece(out, &piece))? {
+            return Ok(Err(error));
+        }
+    }
+    Ok(Ok(()))
+}
+
+fn write_piece(out: &mut impl Write, piece: &RecordSet<'_>) -> io::Result<Result<(), BatchError>> {
+    for record in piece {
         let record = match record {
             Ok(record) => record,
             Err(error) => return Ok(Err(error)),

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use protocol::ErrorCode;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::fetch::{FetchTarget, Isolation, PartitionFetchResult, fetch};
+use crate::fetch::{Fetch, FetchChunk, FetchTarget, Isolation, response_max_bytes};
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, FetchedRecord, StartOffset, TopicPartition, list_offsets};
 
@@ -16,7 +17,8 @@ const FETCH_WAIT: Duration = Duration::from_millis(500);
 
 /// Reads each assigned partition in order from its leader.
 ///
-/// At most one fetch per broker is in flight, and no fetch is sent while records are buffered.
+/// At most one fetch per broker is in flight, and no fetch is sent while records are buffered. A response is decoded a
+/// chunk at a time, so memory does not grow with the number of its records.
 pub struct Consumer {
     cluster: Cluster,
     positions: BTreeMap<TopicPartition, Position>,
@@ -24,7 +26,10 @@ pub struct Consumer {
     /// The reset policy for out-of-range offsets.
     reset: Option<StartOffset>,
     buffered: VecDeque<FetchedRecord>,
-    fetches: JoinSet<FetchOutcome>,
+    fetches: JoinSet<()>,
+    chunks: (mpsc::Sender<FetchChunk>, mpsc::Receiver<FetchChunk>),
+    /// By leader, the partition that filled its last response. The next fetch begins after it, so that none starves.
+    last_served: BTreeMap<i32, TopicPartition>,
     /// The leaders with a fetch in flight.
     in_flight: BTreeSet<i32>,
     retries: Retries,
@@ -38,13 +43,6 @@ struct Position {
     end_offset: Option<i64>,
 }
 
-/// The result of a fetch task.
-struct FetchOutcome {
-    leader: i32,
-    targets: Vec<FetchTarget>,
-    result: Result<Vec<PartitionFetchResult>, ClientError>,
-}
-
 impl Consumer {
     /// Creates a consumer with no assigned partitions.
     pub fn new(cluster: &Cluster) -> Consumer {
@@ -55,6 +53,8 @@ impl Consumer {
             reset: None,
             buffered: VecDeque::new(),
             fetches: JoinSet::new(),
+            chunks: mpsc::channel(1),
+            last_served: BTreeMap::new(),
             in_flight: BTreeSet::new(),
             retries: Retries::default(),
         }
@@ -100,7 +100,7 @@ impl Consumer {
             offsets.into_iter().map(|(topic_partition, offset)| (topic_partition, position_at(offset))).collect();
         self.reset = reset;
         self.buffered.clear();
-        self.fetches = JoinSet::new();
+        (self.fetches, self.chunks) = (JoinSet::new(), mpsc::channel(1));
         self.in_flight.clear();
         self.retries.reset();
     }
@@ -137,19 +137,25 @@ impl Consumer {
                 self.recover(failure).await?;
                 continue;
             }
-            match timeout_at(deadline, self.fetches.join_next()).await {
-                Ok(Some(Ok(outcome))) => self.handle_fetch(outcome).await?,
-                // No partitions are assigned.
-                Ok(None) => {
-                    tokio::time::sleep_until(deadline).await;
-                    return Ok(None);
-                }
-                // A fetch task panicked; the next iteration sends a new fetch.
-                Ok(Some(Err(_))) => self.in_flight.clear(),
+            match timeout_at(deadline, self.next_chunk()).await {
+                Ok(Some(chunk)) => self.handle_chunk(chunk).await?,
+                // The next iteration sends a new fetch.
+                Ok(None) => self.in_flight.clear(),
                 Err(_) => return Ok(None),
             }
         }
         Ok(self.buffered.pop_front())
+    }
+
+    /// Returns `None` if a fetch task has panicked.
+    async fn next_chunk(&mut self) -> Option<FetchChunk> {
+        loop {
+            tokio::select! {
+                biased;
+                Some(joined) = self.fetches.join_next() => joined.ok()?,
+                chunk = self.chunks.1.recv() => return chunk,
+            }
+        }
     }
 
     /// Sends a fetch to every leader that has none in flight.
@@ -161,34 +167,32 @@ impl Consumer {
             let target = FetchTarget { topic, partition: topic_partition.partition, offset: position.fetch_offset };
             by_leader.entry(leader).or_default().push(target);
         }
-        for (leader, targets) in by_leader {
+        let (isolation, max_bytes) = (self.isolation, response_max_bytes(by_leader.len()));
+        for (leader, mut targets) in by_leader {
             if self.in_flight.insert(leader) {
-                let (cluster, isolation) = (self.cluster.clone(), self.isolation);
-                self.fetches.spawn(async move {
-                    let result = fetch(&cluster, leader, &targets, isolation, FETCH_WAIT).await;
-                    FetchOutcome { leader, targets, result }
-                });
+                let last_served = self.last_served.remove(&leader);
+                let served = targets.partition_point(|target| Some(target.topic_partition()) <= last_served);
+                targets.rotate_left(served);
+                let fetch = Fetch { leader, targets, isolation, wait: FETCH_WAIT, max_bytes };
+                self.fetches.spawn(fetch.run(self.cluster.clone(), self.chunks.0.clone()));
             }
         }
         Ok(())
     }
 
-    async fn handle_fetch(&mut self, outcome: FetchOutcome) -> Result<(), ClientError> {
-        self.in_flight.remove(&outcome.leader);
-        let results = match outcome.result {
-            Ok(results) => results,
-            Err(failure) => return self.recover(failure).await,
-        };
+    async fn handle_chunk(&mut self, FetchChunk { leader, partitions, end }: FetchChunk) -> Result<(), ClientError> {
+        if let Some(end) = end {
+            self.in_flight.remove(&leader);
+            match end {
+                Ok(last_served) => self.last_served.extend(last_served.map(|partition| (leader, partition))),
+                Err(failure) => return self.recover(failure).await,
+            }
+        }
         let mut failures = Vec::new();
-        for (topic_partition, result) in results {
-            let requested_offset = outcome
-                .targets
-                .iter()
-                .find(|target| target.topic_partition() == topic_partition)
-                .map(|target| target.offset);
+        for (topic_partition, result) in partitions {
             match (self.positions.get_mut(&topic_partition), result) {
-                (Some(position), Ok(fetched)) if Some(position.fetch_offset) == requested_offset => {
-                    position.fetch_offset = fetched.next_offset;
+                (Some(position), Ok(fetched)) if position.fetch_offset == fetched.offsets.start => {
+                    position.fetch_offset = fetched.offsets.end;
                     position.end_offset = Some(fetched.end_offset);
                     self.buffered.extend(fetched.records);
                 }

@@ -1,20 +1,27 @@
-//! Sending a Fetch request to one broker and decoding the records in the response.
+//! Sending a Fetch request to one broker, and decoding the records in the response as the consumer takes them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::messages::fetch::{AbortedTransaction, FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::records::{Batch, BatchError, Header, Record, TimestampType, batches};
+use tokio::sync::mpsc;
 
 use crate::cluster::ConnectionKind;
 use crate::{ClientError, Cluster, TopicMetadata, TopicPartition};
 
-/// Byte limits per response and per partition. A larger batch is returned alone and in full (KIP-74).
-pub(crate) const FETCH_MAX_BYTES: i32 = 8 << 20;
+/// Byte limits for the responses of all leaders together, and per partition. A larger batch is returned alone and in full
+/// (KIP-74). They are small because a tool may share a broker's memory limit.
+const RESPONSES_MAX_BYTES: i32 = 4 << 20;
 const PARTITION_MAX_BYTES: i32 = 1 << 20;
+/// How much memory the decoded records take that a fetch hands over at a time.
+const CHUNK_BYTES: usize = 256 << 10;
+/// The memory of a decoded record or header without its bytes.
+const ITEM_BYTES: usize = 160;
 /// The maximum decompressed size of a batch.
 pub(crate) const BATCH_MAX_BYTES: usize = 256 << 20;
 /// The last version that identifies topics by name rather than by id (KIP-516).
@@ -43,15 +50,23 @@ pub struct FetchedRecord {
     pub headers: Vec<(String, Option<Bytes>)>,
 }
 
-/// The fetch result for one partition.
+/// Consecutive records of one partition.
 #[derive(Debug)]
 pub(crate) struct FetchedPartition {
     pub(crate) records: Vec<FetchedRecord>,
-    /// The offset for the next fetch. It also moves past records that consumers do not see, such as transaction
-    /// markers.
-    pub(crate) next_offset: i64,
+    /// The consumer's position before and after these records. It also moves past records that consumers do not see,
+    /// such as transaction markers.
+    pub(crate) offsets: Range<i64>,
     /// The last stable offset under `read_committed`, otherwise the high watermark.
     pub(crate) end_offset: i64,
+}
+
+/// A part of the response of one leader.
+pub(crate) struct FetchChunk {
+    pub(crate) leader: i32,
+    pub(crate) partitions: Vec<PartitionFetchResult>,
+    /// Set in the last chunk. If the response was full, the partition after which the next fetch should begin.
+    pub(crate) end: Option<Result<Option<TopicPartition>, ClientError>>,
 }
 
 /// The consumer's isolation level (KIP-98).
@@ -81,74 +96,117 @@ impl FetchTarget {
     }
 }
 
-/// Fetches partitions from their leader. The broker responds when it has records, or after `wait`.
-///
-/// # Errors
-/// Only if the whole request fails. Partition errors are returned per partition.
-pub(crate) async fn fetch(
-    cluster: &Cluster,
-    leader: i32,
-    targets: &[FetchTarget],
-    isolation: Isolation,
-    wait: Duration,
-) -> Result<Vec<PartitionFetchResult>, ClientError> {
-    let connection = cluster.broker_connection(leader, ConnectionKind::Fetch).await?;
-    let has_ids = targets.iter().all(|target| !target.topic.id.is_zero());
-    let version = connection.version_up_to::<FetchRequest>(if has_ids { i16::MAX } else { LAST_NAME_VERSION })?;
-    if isolation == Isolation::ReadCommitted && version < FIRST_ISOLATION_VERSION {
-        return Err(ClientError::Unsupported { address: connection.address().into(), api: "Fetch v4" });
+/// The size limit of a response if `leaders` brokers respond at the same time.
+pub(crate) fn response_max_bytes(leaders: usize) -> i32 {
+    (RESPONSES_MAX_BYTES / i32::try_from(leaders.max(1)).unwrap_or(i32::MAX)).max(PARTITION_MAX_BYTES)
+}
+
+/// One Fetch request. The broker responds when it has records, or after `wait`.
+pub(crate) struct Fetch {
+    pub(crate) leader: i32,
+    /// In the order in which the broker should serve them.
+    pub(crate) targets: Vec<FetchTarget>,
+    pub(crate) isolation: Isolation,
+    pub(crate) wait: Duration,
+    pub(crate) max_bytes: i32,
+}
+
+impl Fetch {
+    /// Sends the request, and passes the response to `chunks`. Decoding waits while the channel is full.
+    pub(crate) async fn run(self, cluster: Cluster, chunks: mpsc::Sender<FetchChunk>) {
+        let mut out = ChunkWriter { leader: self.leader, chunks, partitions: Vec::new(), held_bytes: 0 };
+        let end = self.send(&cluster, &mut out).await;
+        out.flush(Some(end)).await;
     }
-    let response = connection.send_long_poll(&request(targets, isolation, wait), version, wait).await?;
-    ClientError::check("fetch", response.error_code, None)?;
-    let mut found = Vec::with_capacity(targets.len());
-    for topic in response.responses {
-        for data in topic.partitions {
-            let is_requested = |target: &&FetchTarget| {
-                let name_or_id = if version > LAST_NAME_VERSION {
-                    target.topic.id == topic.topic_id
-                } else {
-                    *target.topic.name == *topic.topic
+
+    async fn send(&self, cluster: &Cluster, out: &mut ChunkWriter) -> Result<Option<TopicPartition>, ClientError> {
+        let connection = cluster.broker_connection(self.leader, ConnectionKind::Fetch).await?;
+        let has_ids = self.targets.iter().all(|target| !target.topic.id.is_zero());
+        let version = connection.version_up_to::<FetchRequest>(if has_ids { i16::MAX } else { LAST_NAME_VERSION })?;
+        if self.isolation == Isolation::ReadCommitted && version < FIRST_ISOLATION_VERSION {
+            return Err(ClientError::Unsupported { address: connection.address().into(), api: "Fetch v4" });
+        }
+        let response = connection.send_long_poll(&self.request(), version, self.wait).await?;
+        ClientError::check("fetch", response.error_code, None)?;
+        let (mut total_bytes, mut last_served) = (0, None);
+        for topic in response.responses {
+            for data in topic.partitions {
+                let is_requested = |target: &&FetchTarget| {
+                    let name_or_id = if version > LAST_NAME_VERSION {
+                        target.topic.id == topic.topic_id
+                    } else {
+                        *target.topic.name == *topic.topic
+                    };
+                    name_or_id && target.partition == data.partition_index
                 };
-                name_or_id && target.partition == data.partition_index
-            };
-            if let Some(target) = targets.iter().find(is_requested) {
-                found.push((target.topic_partition(), decode_partition(target, isolation, data)));
+                let Some(target) = self.targets.iter().find(is_requested) else { continue };
+                if let Some(records) = data.records.as_ref().filter(|records| !records.is_empty()) {
+                    (total_bytes, last_served) = (total_bytes + records.len(), Some(target));
+                }
+                if let Err(error) = decode_partition(target, self.isolation, data, out).await {
+                    out.partitions.push((target.topic_partition(), Err(error)));
+                }
             }
         }
+        let is_full = total_bytes >= self.max_bytes.unsigned_abs() as usize / 2;
+        Ok(last_served.filter(|_| is_full).map(FetchTarget::topic_partition))
     }
-    Ok(found)
-}
 
-fn request(targets: &[FetchTarget], isolation: Isolation, wait: Duration) -> FetchRequest {
-    let mut topics: BTreeMap<&str, FetchTopic> = BTreeMap::new();
-    for FetchTarget { topic, partition, offset } in targets {
-        let entry = topics.entry(&topic.name).or_insert_with(|| FetchTopic {
-            topic: topic.name.clone(),
-            topic_id: topic.id,
-            partitions: Vec::new(),
+    fn request(&self) -> FetchRequest {
+        let topics = self.targets.chunk_by(|one, next| one.topic.name == next.topic.name).map(|targets| {
+            let partitions = targets.iter().map(|target| FetchPartition {
+                partition: target.partition,
+                fetch_offset: target.offset,
+                partition_max_bytes: PARTITION_MAX_BYTES,
+                ..Default::default()
+            });
+            FetchTopic {
+                topic: targets[0].topic.name.clone(),
+                topic_id: targets[0].topic.id,
+                partitions: partitions.collect(),
+            }
         });
-        entry.partitions.push(FetchPartition {
-            partition: *partition,
-            fetch_offset: *offset,
-            partition_max_bytes: PARTITION_MAX_BYTES,
+        FetchRequest {
+            max_wait_ms: i32::try_from(self.wait.as_millis()).unwrap_or(i32::MAX),
+            min_bytes: 1,
+            isolation_level: i8::from(self.isolation == Isolation::ReadCommitted),
+            max_bytes: self.max_bytes,
+            topics: topics.collect(),
             ..Default::default()
-        });
-    }
-    FetchRequest {
-        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
-        min_bytes: 1,
-        isolation_level: i8::from(isolation == Isolation::ReadCommitted),
-        max_bytes: FETCH_MAX_BYTES,
-        topics: topics.into_values().collect(),
-        ..Default::default()
+        }
     }
 }
 
-fn decode_partition(
+/// Collects decoded records, and hands them to the consumer a chunk at a time.
+struct ChunkWriter {
+    leader: i32,
+    chunks: mpsc::Sender<FetchChunk>,
+    partitions: Vec<PartitionFetchResult>,
+    held_bytes: usize,
+}
+
+impl ChunkWriter {
+    /// Moves what `fetched` has so far to the current chunk.
+    fn add(&mut self, topic_partition: &TopicPartition, fetched: &mut FetchedPartition) {
+        let next_offset = fetched.offsets.end;
+        let rest = FetchedPartition { records: Vec::new(), offsets: next_offset..next_offset, ..*fetched };
+        self.partitions.push((topic_partition.clone(), Ok(std::mem::replace(fetched, rest))));
+    }
+
+    async fn flush(&mut self, end: Option<Result<Option<TopicPartition>, ClientError>>) {
+        let chunk = FetchChunk { leader: self.leader, partitions: std::mem::take(&mut self.partitions), end };
+        self.held_bytes = 0;
+        // A consumer that drops the channel also cancels this task.
+        let _ = self.chunks.send(chunk).await;
+    }
+}
+
+async fn decode_partition(
     target: &FetchTarget,
     isolation: Isolation,
     data: PartitionData,
-) -> Result<FetchedPartition, ClientError> {
+    out: &mut ChunkWriter,
+) -> Result<(), ClientError> {
     let topic_partition = target.topic_partition();
     ClientError::check(topic_partition.to_string(), data.error_code, None)?;
     let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
@@ -157,7 +215,7 @@ fn decode_partition(
         Isolation::ReadCommitted => (data.last_stable_offset, data.aborted_transactions.unwrap_or_default()),
     };
     let mut aborted = AbortedTransactions::new(aborted);
-    let mut fetched = FetchedPartition { records: Vec::new(), next_offset: target.offset, end_offset };
+    let mut fetched = FetchedPartition { records: Vec::new(), offsets: target.offset..target.offset, end_offset };
     let corrupt = |error: BatchError| ClientError::Corrupt {
         what: format!("{topic_partition} at offset {}", target.offset),
         reason: error.to_string(),
@@ -167,23 +225,40 @@ fn decode_partition(
             Ok(batch) => batch,
             // The broker may truncate the last batch. The next fetch returns that batch again, so truncation is an
             // error only if the offset has not advanced.
-            Err(BatchError::Truncated { .. }) if fetched.next_offset > target.offset => break,
+            Err(BatchError::Truncated { .. }) if fetched.offsets.end > target.offset => break,
             Err(error) => return Err(corrupt(error)),
         };
-        if !aborted.is_aborted(&batch) && !batch.is_control() {
-            for record in batch.records(BATCH_MAX_BYTES).map_err(corrupt)?.iter() {
+        let is_visible = !aborted.is_aborted(&batch) && !batch.is_control();
+        for piece in is_visible.then(|| batch.record_pieces(BATCH_MAX_BYTES)).into_iter().flatten() {
+            let piece = piece.map_err(corrupt)?;
+            for record in &piece {
                 let record = record.map_err(corrupt)?;
                 // Skip records before the fetch offset: the broker returns whole batches, even if that offset is in the
                 // middle of a batch.
-                if record.offset < fetched.next_offset {
+                if record.offset < fetched.offsets.end {
                     continue;
                 }
                 fetched.records.push(to_fetched(&topic_partition, &batch, &record));
+                fetched.offsets.end = record.offset.saturating_add(1);
+                out.held_bytes += decoded_bytes(&record);
+                if out.held_bytes >= CHUNK_BYTES {
+                    out.add(&topic_partition, &mut fetched);
+                    out.flush(None).await;
+                }
             }
         }
-        fetched.next_offset = fetched.next_offset.max(batch.next_offset());
+        fetched.offsets.end = fetched.offsets.end.max(batch.next_offset());
     }
-    Ok(fetched)
+    out.add(&topic_partition, &mut fetched);
+    Ok(())
+}
+
+fn decoded_bytes(record: &Record<'_>) -> usize {
+    let item_bytes = |key: Option<&[u8]>, value: Option<&[u8]>| {
+        ITEM_BYTES + key.unwrap_or_default().len() + value.unwrap_or_default().len()
+    };
+    let headers = record.headers.iter().map(|header| item_bytes(Some(header.key), header.value));
+    item_bytes(record.key, record.value) + headers.sum::<usize>()
 }
 
 /// Copies a record out of its batch.

@@ -24,6 +24,8 @@ const WINDOW_MAX: i64 = 100_000;
 /// The largest record limit for which output is sorted by timestamp. Sorting holds the records from one pass over all
 /// partitions in memory.
 const SORTED_RECORDS_MAX: usize = 10_000;
+/// The output that one pass may hold. A pass that needs more is repeated with fewer offsets.
+const SORTED_BYTES_MAX: usize = 3 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A partition that makes no progress for this long before its end offset is treated as unavailable.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -144,21 +146,34 @@ impl RangeReader {
         let mut width = INITIAL_WINDOW.min(i64::try_from(remaining).unwrap_or(INITIAL_WINDOW));
         let mut out = crate::terminal_output::data_writer();
         while remaining > 0 && !ranges.is_empty() {
-            let mut found = Lines::new();
-            for (partition, range) in &mut ranges {
+            let (mut found, mut found_bytes, mut rest) = (Lines::new(), 0, ranges.clone());
+            let is_too_large = |bytes: usize| bytes > SORTED_BYTES_MAX && width > 1;
+            for (partition, range) in &mut rest {
                 let mut on_record = |record: &FetchedRecord| {
                     let mut line = Vec::new();
                     if write(&mut line, record)? {
                         let time_ms = if is_single_partition { 0 } else { record.timestamp_ms };
+                        line.shrink_to_fit();
+                        found_bytes += line.len();
                         found.insert((time_ms, record.offset, record.partition, Arc::clone(&record.topic)), line);
                     }
                     if found.len() > remaining {
-                        drop(if direction == Direction::Forward { found.pop_last() } else { found.pop_first() });
+                        let dropped =
+                            if direction == Direction::Forward { found.pop_last() } else { found.pop_first() };
+                        found_bytes -= dropped.map_or(0, |(_, line)| line.len());
                     }
-                    Ok(true)
+                    Ok(!is_too_large(found_bytes))
                 };
                 self.scan(partition, direction.window(range, width), &mut on_record).await?;
+                if is_too_large(found_bytes) {
+                    break;
+                }
             }
+            if is_too_large(found_bytes) {
+                width = (width / 4).max(1);
+                continue;
+            }
+            ranges = rest;
             remaining -= found.len();
             match direction {
                 Direction::Forward => found.values().try_for_each(|line| out.write_all(line))?,
@@ -166,7 +181,7 @@ impl RangeReader {
             }
             out.flush()?;
             ranges.retain(|partition, range| !range.is_empty() && !self.unavailable.contains(partition));
-            if found.len() <= remaining / 4 {
+            if found.len() <= remaining / 4 && found_bytes <= SORTED_BYTES_MAX / 4 {
                 width = (width * 4).min(WINDOW_MAX);
             }
         }

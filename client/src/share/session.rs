@@ -14,7 +14,7 @@ use protocol::records::{BatchError, batches};
 use protocol::{ErrorCode, Uuid};
 
 use super::membership::Member;
-use crate::fetch::{BATCH_MAX_BYTES, FETCH_MAX_BYTES, to_fetched};
+use crate::fetch::{BATCH_MAX_BYTES, to_fetched};
 use crate::{ClientError, Connection, FetchedRecord, TopicPartition};
 
 /// The acknowledgement type of an offset that has no record.
@@ -23,6 +23,8 @@ const OPEN_EPOCH: i32 = 0;
 const CLOSE_EPOCH: i32 = -1;
 /// The acquire mode in which the broker keeps to `max_records`.
 const RECORD_LIMIT: i8 = 1;
+/// The size limit of a response. It is small because a tool may share a broker's memory limit.
+const FETCH_MAX_BYTES: i32 = 1 << 20;
 /// The most offsets that one partition's response may acquire, which bounds the work that a bad response can cause.
 const ACQUIRED_OFFSETS_MAX: i64 = 10_000_000;
 
@@ -200,11 +202,13 @@ pub(super) fn decode(
         if batch.is_control() {
             continue;
         }
-        for record in batch.records(BATCH_MAX_BYTES).map_err(malformed)?.iter() {
-            let record = record.map_err(malformed)?;
-            missing.extend(std::iter::from_fn(|| acquired.next_if(|(offset, _)| *offset < record.offset)));
-            if let Some((_, delivery_count)) = acquired.next_if(|(offset, _)| *offset == record.offset) {
-                records.push((to_fetched(topic_partition, &batch, &record), delivery_count));
+        for piece in batch.record_pieces(BATCH_MAX_BYTES) {
+            for record in &piece.map_err(malformed)? {
+                let record = record.map_err(malformed)?;
+                missing.extend(std::iter::from_fn(|| acquired.next_if(|(offset, _)| *offset < record.offset)));
+                if let Some((_, delivery_count)) = acquired.next_if(|(offset, _)| *offset == record.offset) {
+                    records.push((to_fetched(topic_partition, &batch, &record), delivery_count));
+                }
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The records inside a batch.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -78,7 +79,7 @@ impl<'a> Batch<'a> {
             _ if count == 0 && self.body().is_empty() => Cow::Borrowed(self.body()),
             codec => Cow::Owned(decompress(codec, self.body(), max_uncompressed_bytes)?),
         };
-        Ok(RecordSet { data: RecordBytes::InMemory(data), base: DeltaBase::of(self), count })
+        Ok(RecordSet { data: RecordBytes::InMemory(data), base: DeltaBase::of(self), indexes: 0..count })
     }
 
     /// Passes the decompressed records to `write` piece by piece, until it returns false.
@@ -106,7 +107,7 @@ impl<'a> Batch<'a> {
     /// When their count is negative.
     pub fn records_in(&self, decompressed: Bytes) -> Result<RecordSet<'a>, BatchError> {
         let count = u32::try_from(self.record_count()).map_err(|_| BatchError::NegativeCount(self.record_count()))?;
-        Ok(RecordSet { data: RecordBytes::Supplied(decompressed), base: DeltaBase::of(self), count })
+        Ok(RecordSet { data: RecordBytes::Supplied(decompressed), base: DeltaBase::of(self), indexes: 0..count })
     }
 }
 
@@ -144,23 +145,29 @@ impl DeltaBase {
     }
 }
 
-/// The records of one batch, decompressed.
+/// The records of one batch, or of a piece of it, decompressed.
 #[derive(Clone, Debug)]
 pub struct RecordSet<'a> {
     data: RecordBytes<'a>,
     base: DeltaBase,
-    count: u32,
+    /// The positions of these records in their batch, according to its header.
+    indexes: Range<u32>,
 }
 
-impl RecordSet<'_> {
+impl<'a> RecordSet<'a> {
+    /// Some consecutive records of `batch`.
+    pub(super) fn piece(batch: &Batch<'_>, data: Vec<u8>, indexes: Range<u32>) -> RecordSet<'a> {
+        RecordSet { data: RecordBytes::InMemory(Cow::Owned(data)), base: DeltaBase::of(batch), indexes }
+    }
+
     /// The number of records according to the batch header.
     pub fn len(&self) -> usize {
-        self.count as usize
+        self.indexes.len()
     }
 
     /// Whether the batch header's record count is 0.
     pub fn is_empty(&self) -> bool {
-        self.count == 0
+        self.indexes.is_empty()
     }
 
     /// The size of the records without compression.
@@ -170,7 +177,8 @@ impl RecordSet<'_> {
 
     /// Iterates over the records in order. The iteration ends after the first error.
     pub fn iter(&self) -> RecordIter<'_> {
-        RecordIter { cursor: Cursor { rest: &self.data }, base: self.base, count: self.count, next: Some(0) }
+        let Range { start, end } = self.indexes;
+        RecordIter { cursor: Cursor { rest: &self.data }, base: self.base, end, next: Some(start) }
     }
 }
 
@@ -188,7 +196,8 @@ impl<'s> IntoIterator for &'s RecordSet<'_> {
 pub struct RecordIter<'s> {
     cursor: Cursor<'s>,
     base: DeltaBase,
-    count: u32,
+    /// The index after the last record.
+    end: u32,
     /// The index of the next record; `None` once the iterator has returned the end or an error.
     next: Option<u32>,
 }
@@ -198,7 +207,7 @@ impl<'s> Iterator for RecordIter<'s> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let index = self.next.take()?;
-        if index == self.count {
+        if index == self.end {
             let left_over = self.cursor.rest.len();
             return (left_over > 0).then_some(Err(BatchError::BytesLeftOver(left_over)));
         }

@@ -202,8 +202,10 @@ fn find_batch(log: &Path, position: u64, offset: i64) -> Result<Option<(i64, i64
         }
         let invalid = |error: protocol::records::BatchError| Failure::Input(format!("{}: {error}", log.display()));
         let mut max_timestamp = -1;
-        for record in batch.records(BATCH_MAX_BYTES).map_err(invalid)?.iter() {
-            max_timestamp = max_timestamp.max(record.map_err(invalid)?.timestamp);
+        for piece in batch.record_pieces(BATCH_MAX_BYTES) {
+            for record in &piece.map_err(invalid)? {
+                max_timestamp = max_timestamp.max(record.map_err(invalid)?.timestamp);
+            }
         }
         return Ok(Some((batch.last_offset(), max_timestamp)));
     }

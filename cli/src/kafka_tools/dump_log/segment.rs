@@ -38,12 +38,14 @@ pub(super) fn dump(
             let invalid = |error: protocol::records::BatchError| {
                 Failure::Input(format!("{} at position {position}: {error}", path.display()))
             };
-            for record in batch.records(BATCH_MAX_BYTES).map_err(invalid)?.iter() {
-                let record = record.map_err(invalid)?;
-                let is_gap = |last: &i64| last.checked_add(1) != Some(record.offset);
-                gaps.extend(last_offset.filter(is_gap).map(|last| (last, record.offset)));
-                last_offset = Some(record.offset);
-                write_record(out, &batch, &record, options)?;
+            for piece in batch.record_pieces(BATCH_MAX_BYTES) {
+                for record in &piece.map_err(invalid)? {
+                    let record = record.map_err(invalid)?;
+                    let is_gap = |last: &i64| last.checked_add(1) != Some(record.offset);
+                    gaps.extend(last_offset.filter(is_gap).map(|last| (last, record.offset)));
+                    last_offset = Some(record.offset);
+                    write_record(out, &batch, &record, options)?;
+                }
             }
         }
         position += batch.size_bytes() as u64;

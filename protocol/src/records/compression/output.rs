@@ -1,6 +1,6 @@
 //! The output buffer of the decoders.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, PoisonError};
 
 use super::CodecError;
 use super::lz77_copy::SLACK_BYTES;
@@ -16,7 +16,28 @@ const LARGE_BUFFER_BYTES: usize = 2 << 20;
 /// The memory limit for the one thread that may exceed `LARGE_BUFFER_BYTES`.
 const MAX_BUFFER_BYTES: usize = 32 << 20;
 
-static LARGE_BUFFER_LOCK: Mutex<()> = Mutex::new(());
+/// Whether a stream has the right to exceed `LARGE_BUFFER_BYTES`.
+static IS_LARGE_BUFFER_TAKEN: Mutex<bool> = Mutex::new(false);
+static LARGE_BUFFER_RELEASED: Condvar = Condvar::new();
+
+/// That right. It is no `MutexGuard`, so that a stream can move between threads.
+struct LargeBufferGuard;
+
+impl LargeBufferGuard {
+    fn acquire() -> LargeBufferGuard {
+        let is_taken = IS_LARGE_BUFFER_TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
+        *LARGE_BUFFER_RELEASED.wait_while(is_taken, |is_taken| *is_taken).unwrap_or_else(PoisonError::into_inner) =
+            true;
+        LargeBufferGuard
+    }
+}
+
+impl Drop for LargeBufferGuard {
+    fn drop(&mut self) {
+        *IS_LARGE_BUFFER_TAKEN.lock().unwrap_or_else(PoisonError::into_inner) = false;
+        LARGE_BUFFER_RELEASED.notify_one();
+    }
+}
 
 /// A decoder's output. It grows with the actual output up to the caller's limit, never with sizes that a header
 /// declares. In streaming mode, consumed output is discarded.
@@ -27,8 +48,9 @@ pub(super) struct Output {
     /// The total output, including discarded bytes.
     total_bytes: usize,
     max_bytes: usize,
-    is_streaming: bool,
-    large_buffer_guard: Option<MutexGuard<'static, ()>>,
+    /// Whether the stream is subject to `LARGE_BUFFER_BYTES` and `MAX_BUFFER_BYTES`.
+    pub(super) is_memory_limited: bool,
+    large_buffer_guard: Option<LargeBufferGuard>,
 }
 
 impl Output {
@@ -39,14 +61,14 @@ impl Output {
             filled: 0,
             total_bytes: 0,
             max_bytes,
-            is_streaming: false,
+            is_memory_limited: false,
             large_buffer_guard: None,
         }
     }
 
     /// Creates a streaming buffer that reuses `buffer`.
     pub(super) fn streaming(buffer: Vec<u8>, max_bytes: usize) -> Output {
-        Output { bytes: buffer, is_streaming: true, ..Output::retaining(max_bytes) }
+        Output { bytes: buffer, is_memory_limited: true, ..Output::retaining(max_bytes) }
     }
 
     /// Returns the retained output.
@@ -126,13 +148,13 @@ impl Output {
     /// # Errors
     /// If `bytes` exceeds `MAX_BUFFER_BYTES`.
     pub(super) fn reserve_memory(&mut self, bytes: usize) -> Result<(), CodecError> {
-        if !self.is_streaming || bytes <= LARGE_BUFFER_BYTES {
+        if !self.is_memory_limited || bytes <= LARGE_BUFFER_BYTES {
             return Ok(());
         }
         if bytes > MAX_BUFFER_BYTES {
             return Err(CodecError::TooLarge { max_bytes: MAX_BUFFER_BYTES });
         }
-        self.large_buffer_guard.get_or_insert_with(|| LARGE_BUFFER_LOCK.lock().unwrap_or_else(PoisonError::into_inner));
+        self.large_buffer_guard.get_or_insert_with(LargeBufferGuard::acquire);
         Ok(())
     }
 

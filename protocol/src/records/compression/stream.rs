@@ -27,6 +27,12 @@ impl<'a> Stream<'a> {
         Some(Stream { decoder, output: Output::streaming(buffer, max_bytes), at: 0 })
     }
 
+    /// Lets the stream take a large buffer without waiting for others. A stream that is paused must not hold them up.
+    pub(in super::super) fn pausable(mut self) -> Stream<'a> {
+        self.output.is_memory_limited = false;
+        self
+    }
+
     /// Returns the decompressed bytes that are buffered and have not been consumed yet.
     pub(in super::super) fn rest(&self) -> &[u8] {
         &self.output.as_slice()[self.at..]
