@@ -70,6 +70,8 @@ pub(crate) struct Memory {
     pub(crate) requests: Arc<ByteBudget>,
     pub(crate) fetches: Arc<ByteBudget>,
     pub(crate) responses: Arc<ByteBudget>,
+    /// For the encrypted output that waits for slow readers. It is as large as `responses`.
+    pub(crate) tls_output: Arc<ByteBudget>,
     pub(crate) pending: Arc<ByteBudget>,
     pub(crate) work: Arc<ByteBudget>,
     pub(crate) state: Arc<StateBudget>,
@@ -89,6 +91,7 @@ impl Memory {
             requests: ByteBudget::new(sizes.request_bytes),
             fetches: ByteBudget::new(sizes.fetch_bytes),
             responses: ByteBudget::new(sizes.response_bytes),
+            tls_output: ByteBudget::new(sizes.response_bytes),
             pending: ByteBudget::new(sizes.pending_bytes),
             work: ByteBudget::new(sizes.work_bytes),
             state: StateBudget::new(sizes.state_bytes),

@@ -124,25 +124,27 @@ fn is_all_in_memory(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
 }
 
 /// Reads the partitions in order until the limit is reached. The first one with records returns at least one whole
-/// batch, regardless of size (KIP-74).
+/// batch, regardless of size (KIP-74). Copies from files count against `budget` until this returns, and the read ends
+/// early if it is used up.
 pub(crate) async fn read_all_partitions(
     targets: &[FetchTarget],
     mut reads: Vec<PartitionRead>,
     limits: ReadLimits,
+    budget: &Arc<ByteBudget>,
 ) -> Vec<PartitionRead> {
     if is_all_in_memory(targets, &reads) && try_read_cached(targets, &mut reads, limits, usize::MAX) {
         return reads;
     }
     // A page fault on cold data or a lookup of aborted transactions may wait for the disk, so neither may happen on an
     // async worker.
-    let (owned, count) = (targets.to_vec(), targets.len());
+    let (owned, count, mut permit) = (targets.to_vec(), targets.len(), BytePermit::empty(Arc::clone(budget)));
     let read = tokio::task::spawn_blocking(move || {
-        read_in_order(&owned, &mut reads, limits);
-        reads
+        read_each(&owned, &mut reads, limits, false, |held_bytes| permit.try_grow_to(held_bytes));
+        (reads, permit)
     });
     let failed =
         || PartitionRead { partition: None, error_code: ErrorCode::KAFKA_STORAGE_ERROR, slice: LogSlice::UNKNOWN };
-    read.await.unwrap_or_else(|_| (0..count).map(|_| failed()).collect())
+    read.await.map_or_else(|_| (0..count).map(|_| failed()).collect(), |(reads, _permit)| reads)
 }
 
 /// Charges the records' memory to `budget` until they have been sent. Returns false if they do not fit.
@@ -179,23 +181,24 @@ pub(crate) fn try_read_cached(
     limits: ReadLimits,
     held_max_bytes: usize,
 ) -> bool {
-    read_each(targets, reads, limits, Some(held_max_bytes))
+    read_each(targets, reads, limits, true, |held_bytes| held_bytes <= held_max_bytes)
 }
 
 /// Reads on the current thread, skipping partitions whose lookup failed.
+#[cfg(test)]
 pub(crate) fn read_in_order(targets: &[FetchTarget], reads: &mut [PartitionRead], limits: ReadLimits) {
-    read_each(targets, reads, limits, None);
+    read_each(targets, reads, limits, false, |_| true);
 }
 
-/// Reads each partition in order. If `held_max_bytes` is set, gives up and returns false when a read could block or the
-/// records would hold more memory than that.
+/// Reads each partition in order, until `may_hold` refuses the memory that the records hold so far. With `cached_only`,
+/// it then returns false, as it does when a read could block.
 fn read_each(
     targets: &[FetchTarget],
     found: &mut [PartitionRead],
     limits: ReadLimits,
-    held_max_bytes: Option<usize>,
+    cached_only: bool,
+    mut may_hold: impl FnMut(usize) -> bool,
 ) -> bool {
-    let cached_only = held_max_bytes.is_some();
     let (mut left, mut held_bytes) = (limits.total_bytes, 0);
     let mut is_first = true;
     for (targets, found) in targets.iter().zip(found) {
@@ -206,14 +209,15 @@ fn read_each(
             Err(code) => (found.error_code, found.slice) = (code, LogSlice::UNKNOWN),
         }
         held_bytes += found.slice.held_bytes;
-        if held_max_bytes.is_some_and(|max| held_bytes > max) {
+        let is_memory_full = found.slice.held_bytes > 0 && !may_hold(held_bytes);
+        if is_memory_full && cached_only {
             return false;
         }
         let bytes = found.slice.len();
         is_first &= bytes == 0;
         // If this partition's read was cut short by the total limit, read no records from later partitions, even if
         // some bytes are left.
-        left = if found.slice.readable_bytes >= left { 0 } else { left.saturating_sub(bytes) };
+        left = if is_memory_full || found.slice.readable_bytes >= left { 0 } else { left.saturating_sub(bytes) };
     }
     true
 }

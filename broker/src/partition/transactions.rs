@@ -190,7 +190,13 @@ mod tests {
         // The abort marker is at offset 1, so only reads from offset 2 to the log end (4) may run on the async worker.
         assert_eq!([0, 1, 2, 3, 4].map(is_inline), [false, false, true, true, true]);
         for (offset, expected) in [(0, vec![0]), (2, vec![])] {
-            let reads = read_all_partitions(&[target(&fixture, offset)], resolve(), limits).await;
+            let reads = read_all_partitions(
+                &[target(&fixture, offset)],
+                resolve(),
+                limits,
+                &crate::memory::ByteBudget::new(1 << 20),
+            )
+            .await;
             let aborted: Vec<i64> = reads[0].slice.aborted.iter().map(|aborted| aborted.first_offset).collect();
             assert_eq!((reads[0].slice.len() > 0, aborted), (true, expected), "offset {offset}");
         }

@@ -107,6 +107,7 @@ async fn serve_tls(
     }
     drop(tls);
     let (reader, writer) = split(stream);
+    let writer = writer.charged_to(&broker.memory().tls_output);
     serve_stream(broker, info, reader, writer, deadline, stop).await;
 }
 

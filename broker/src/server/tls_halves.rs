@@ -23,8 +23,11 @@ use super::read_half::ReadHalf;
 use super::scratch_buffer::{return_scratch, take_scratch};
 use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf};
 use super::tls_stream::{PIECE_BYTES, TlsStream};
+use crate::memory::{ByteBudget, BytePermit};
 use crate::mutex::lock;
 
+/// The size of a piece while slow readers have used up the budget for full ones. It is part of a connection's fixed cost.
+const SMALL_PIECE_BYTES: usize = 4 << 10;
 /// The timeout for sending close_notify, which the peer may never read.
 const CLOSE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -78,12 +81,14 @@ pub(super) struct TlsWriter {
     stream: Shared,
     /// The plaintext size of the data that has been encrypted but not yet fully sent.
     unsent_bytes: usize,
+    /// Covers that data, unless it is a small piece. `None` if the connection's pieces are not limited.
+    permit: Option<BytePermit>,
 }
 
 /// Splits a connection after its handshake.
 pub(super) fn split(stream: impl RecordStream + 'static) -> (TlsReader, TlsWriter) {
     let shared: Shared = Arc::new(Mutex::new(stream));
-    (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, unsent_bytes: 0 })
+    (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, unsent_bytes: 0, permit: None })
 }
 
 impl AsyncRead for TlsReader {
@@ -106,9 +111,13 @@ impl WriteHalf for TlsWriter {
     /// Encrypts and sends a prefix of `chunks`. After cancellation, the next call resumes sending the same prefix.
     async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         if self.unsent_bytes == 0 {
-            self.unsent_bytes = self.encrypt(chunks).await?;
+            let is_small = chunks.iter().map(Bytes::len).sum::<usize>() <= SMALL_PIECE_BYTES;
+            let is_full_size = !is_small && self.permit.as_mut().is_none_or(|permit| permit.try_grow_to(PIECE_BYTES));
+            self.unsent_bytes =
+                self.encrypt(chunks, if is_full_size { PIECE_BYTES } else { SMALL_PIECE_BYTES }).await?;
         }
         poll_fn(|context| lock(&self.stream).poll_send(context)).await?;
+        self.permit.iter_mut().for_each(|permit| permit.shrink_to(0));
         Ok(std::mem::take(&mut self.unsent_bytes))
     }
 
@@ -119,9 +128,14 @@ impl WriteHalf for TlsWriter {
 }
 
 impl TlsWriter {
-    async fn encrypt(&self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
+    /// Charges the encrypted output to `budget` until the socket has taken it.
+    pub(super) fn charged_to(self, budget: &Arc<ByteBudget>) -> TlsWriter {
+        TlsWriter { permit: Some(BytePermit::empty(Arc::clone(budget))), ..self }
+    }
+
+    async fn encrypt(&self, chunks: &VecDeque<Bytes>, piece_bytes: usize) -> io::Result<usize> {
         let mut slices: [&[u8]; MAX_SLICES] = [&[]; MAX_SLICES];
-        let (mut count, mut remaining, mut file_part) = (0, PIECE_BYTES, None);
+        let (mut count, mut remaining, mut file_part) = (0, piece_bytes, None);
         for chunk in chunks.iter().take(MAX_SLICES - 1) {
             if remaining > 0 && chunk.len() >= FILE_MIN_BYTES {
                 file_part = file_location(chunk).map(|part| (part, chunk.len().min(remaining)));
@@ -135,13 +149,13 @@ impl TlsWriter {
         }
         let Some((part, length)) = file_part else {
             lock(&self.stream).queue(&slices[..count])?;
-            return Ok(PIECE_BYTES - remaining);
+            return Ok(piece_bytes - remaining);
         };
         let scratch = read_file_part(part, length).await?;
         slices[count] = &scratch[..length];
         lock(&self.stream).queue(&slices[..=count])?;
         return_scratch(scratch);
-        Ok(PIECE_BYTES - remaining + length)
+        Ok(piece_bytes - remaining + length)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::error::{ReadError, StorageError};
 use crate::file_io::read_exact;
 use crate::mutex::lock;
 use crate::segment::header::OffsetOrder;
-use crate::segment::mmap_budget::{COPY_MAX_BYTES, SEND_MIN_BYTES};
+use crate::segment::mmap_budget::SEND_MIN_BYTES;
 use crate::segment::{BatchRange, ReadParams};
 
 impl PartitionLog {
@@ -141,7 +141,8 @@ impl PartitionLog {
     /// Reads from the segment that contains the offset, for a zero-copy send. Returns `None` if the request is too
     /// small for that or the segment cannot serve it this way; the caller then does an ordinary read.
     fn read_segment_zero_copy(&self, request: ReadParams) -> Result<Option<ReadBatches>, StorageError> {
-        if (request.max_bytes as u64) < SEND_MIN_BYTES {
+        // With `at_least_one`, even the smallest request may return a large batch.
+        if (request.max_bytes as u64) < SEND_MIN_BYTES && !request.at_least_one {
             return Ok(None);
         }
         let segments = self.segments();
@@ -181,13 +182,13 @@ impl PartitionLog {
             if base_offset >= request.upper_bound {
                 break;
             }
-            let bytes =
-                self.cut_at_wrong_epoch(segment.read(&*self.shared.disk, &self.shared.map_budget, request)?)?;
+            let read = segment.read(&*self.shared.disk, &self.shared.map_budget, request)?;
+            let (bytes, held_bytes) = (self.cut_at_wrong_epoch(read.bytes)?, read.held_bytes);
             // An empty result normally means that compaction removed the offsets here, and the next segment has the
             // following records. Without `at_least_one`, it can also mean that the first batch exceeds the size limit.
             let hit_limit = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
             if !bytes.is_empty() || hit_limit {
-                let held_bytes = if bytes.len() <= COPY_MAX_BYTES { bytes.len() } else { 0 };
+                let held_bytes = if bytes.is_empty() { 0 } else { held_bytes };
                 let next_offset = batches(&bytes).filter_map(Result::ok).last().map(|batch| batch.next_offset());
                 let hit_size_limit = next_offset.unwrap_or(request.offset) < request.upper_bound;
                 return Ok(ReadBatches { records: bytes.into(), held_bytes, hit_size_limit, next_offset });

@@ -12,7 +12,7 @@ use crate::file_io::read_exact;
 /// The minimum size of a memory-mapped read. A smaller range is copied, because a mapping costs more than the copy.
 const MAP_MIN_BYTES: usize = 16 * 1024;
 /// The maximum copy size when the mapping budget is exhausted, unless a single batch is larger.
-pub(crate) const COPY_MAX_BYTES: usize = 256 * 1024;
+const COPY_MAX_BYTES: usize = 256 * 1024;
 
 /// The minimum size of a zero-copy send. A smaller read is copied and sent from memory, because a mapping and an extra
 /// system call cost more than the copy.

@@ -18,7 +18,12 @@ impl Segment {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
     /// `max_bytes`, except that `at_least_one` always allows the first batch. Stops before known damage, a CRC mismatch
     /// or an impossible base offset.
-    pub(crate) fn read(&self, disk: &dyn Disk, budget: &MapBudget, request: ReadParams) -> Result<Bytes, StorageError> {
+    pub(crate) fn read(
+        &self,
+        disk: &dyn Disk,
+        budget: &MapBudget,
+        request: ReadParams,
+    ) -> Result<SegmentRead, StorageError> {
         let _truncation_guard = self.block_truncation();
         let intact = self.intact_around(request.offset)?;
         self.note_damage(self.read_within(disk, budget, intact, request))
@@ -30,11 +35,12 @@ impl Segment {
         budget: &MapBudget,
         intact: Range<u64>,
         request: ReadParams,
-    ) -> Result<Bytes, StorageError> {
+    ) -> Result<SegmentRead, StorageError> {
         let (file, mut order) = (self.file(disk)?, self.offset_order());
         let indexed = Some(self.position_before(disk, request.offset)?).filter(|position| intact.contains(position));
         let scanned = indexed.unwrap_or(intact.start)..intact.end;
-        let (position, bytes) = self.read_from(&*file, budget, scanned, &mut order, request)?;
+        let (position, SegmentRead { bytes, held_bytes }) =
+            self.read_from(&*file, budget, scanned, &mut order, request)?;
         // The size of the valid batches, and where the last of them starts.
         let (mut valid_bytes, mut last_start, mut problem) = (0, 0, None);
         for batch in batches(&bytes).map_while(Result::ok) {
@@ -56,7 +62,7 @@ impl Segment {
         }
         match problem.filter(|_| valid_bytes == 0) {
             Some(reason) => Err(StorageError::Corrupt { path: self.path.clone(), position, reason }),
-            None => Ok(bytes.slice(..valid_bytes)),
+            None => Ok(SegmentRead { bytes: bytes.slice(..valid_bytes), held_bytes }),
         }
     }
 
@@ -96,7 +102,7 @@ impl Segment {
         intact: Range<u64>,
         order: &mut OffsetOrder,
         request: ReadParams,
-    ) -> Result<(u64, Bytes), StorageError> {
+    ) -> Result<(u64, SegmentRead), StorageError> {
         let size = intact.end;
         let default_length = LOOK_AHEAD_BYTES.saturating_add(request.max_bytes as u64);
         let (mut start, mut length, mut needed) = (intact.start, default_length, 0);
@@ -111,7 +117,8 @@ impl Segment {
                     if is_mapped {
                         self.record_mapped(start + range.end as u64);
                     }
-                    return Ok((start + range.start as u64, window.slice(range)));
+                    let held_bytes = if is_mapped { 0 } else { window.len() };
+                    return Ok((start + range.start as u64, SegmentRead { bytes: window.slice(range), held_bytes }));
                 }
                 BatchSelection::BeyondWindow { skipped } if start + skipped as u64 == size => break,
                 BatchSelection::BeyondWindow { .. } | BatchSelection::Partial { .. } if at_end => {
@@ -132,8 +139,16 @@ impl Segment {
                 BatchSelection::Damaged(reason) => return Err(damaged(reason)),
             }
         }
-        Ok((size, Bytes::new()))
+        Ok((size, SegmentRead::default()))
     }
+}
+
+/// Whole batches of one segment.
+#[derive(Default)]
+pub(crate) struct SegmentRead {
+    pub(crate) bytes: Bytes,
+    /// The size of the heap buffer that `bytes` keeps allocated; 0 if they are memory-mapped.
+    pub(crate) held_bytes: usize,
 }
 
 /// The parameters of a read.

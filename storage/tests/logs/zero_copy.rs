@@ -227,7 +227,8 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
 /// Otherwise stalled consumers could exhaust the broker's memory.
 #[test]
 fn read_reports_the_memory_that_it_holds() {
-    for (tail_cache_bytes, max_bytes, is_held) in [(16 << 20, 400_000, true), (0, 100_000, true), (0, 400_000, false)] {
+    for (tail_cache_bytes, max_bytes, is_held) in [(16 << 20, 400_000, true), (0, 100_000, false), (0, 400_000, false)]
+    {
         let path = tempdir();
         let (_dir, log) = open_with(path.path(), tail_cache_bytes);
         for _ in 0..90 {
@@ -237,4 +238,16 @@ fn read_reports_the_memory_that_it_holds() {
         assert!(read.records.len() > max_bytes - 6_000, "{} bytes", read.records.len());
         assert_eq!(read.held_bytes, if is_held { read.records.len() } else { 0 }, "{tail_cache_bytes}, {max_bytes}");
     }
+}
+
+#[test]
+fn large_batch_is_reported_if_it_is_copied_and_is_not_copied_for_a_small_request() {
+    let path = tempdir();
+    let limits = SharedLimits { tail_cache_bytes: 0, mapped_bytes: 0, ..SharedLimits::default() };
+    let dir = LogDir::open(Arc::new(OsDisk), path.path(), limits).unwrap();
+    let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
+    append(&log, plain_batch(1, 0, &[b'x'; 900_000])).unwrap();
+    assert!(log.read(0, 0, i64::MAX, true).unwrap().held_bytes > 900_000);
+    let sent = log.read_zero_copy(0, 0, i64::MAX, true).unwrap();
+    assert!(sent.records.len() > 900_000 && sent.held_bytes == 0);
 }
