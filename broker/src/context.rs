@@ -3,8 +3,9 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use protocol::Uuid;
 use protocol::frame::RequestHeader;
@@ -198,6 +199,26 @@ pub(crate) struct Context {
     /// Whether the request may wait. False if there is no memory to keep it pending, so a long poll has to return
     /// early.
     pub(crate) may_wait: bool,
+    /// Set if the request is one page of a larger one.
+    pub(crate) paged_fetch: Option<Arc<PagedFetch>>,
+}
+
+/// What the pages of one Fetch request have in common. Each responds at once and without a session.
+#[derive(Default)]
+pub(crate) struct PagedFetch {
+    /// The size of the records in the pages so far.
+    pub(crate) record_bytes: AtomicUsize,
+    /// How long the request may wait for records.
+    pub(crate) wait: OnceLock<Duration>,
+}
+
+impl PagedFetch {
+    /// Delays a response without records, which would make the consumer spin.
+    pub(crate) async fn wait_if_empty(&self) {
+        if let Some(wait) = self.wait.get().filter(|_| self.record_bytes.load(Ordering::Relaxed) == 0) {
+            tokio::time::sleep(*wait).await;
+        }
+    }
 }
 
 impl Context {
@@ -222,6 +243,7 @@ impl Context {
             client_id,
             request_bytes,
             may_wait: true,
+            paged_fetch: None,
         }
     }
 

@@ -5,14 +5,17 @@
 //! budget (the memory for large requests being handled) is split into smaller requests, called pages. Expensive work
 //! runs outside the async workers, so it delays no other connection.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use protocol::ErrorCode;
 use protocol::api::Request;
-use protocol::messages::ProduceRequest;
+use protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use tracing::warn;
 
 use super::paging::{Cost, Layout, MeasureError, Pages, ResponseMerger};
 use super::{EncodedOutcome, Route, log_dropped_response, log_malformed};
-use crate::context::Context;
+use crate::context::{Context, PagedFetch};
 use crate::memory::{blocking, run_blocking_if};
 
 /// A request up to this size has too few items to need much memory, so it is not measured.
@@ -113,25 +116,39 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> EncodedOutco
         Ok(cost) => cost,
         Err(_) => return close_malformed(route, &context),
     };
-    let Some(mut pages) = blocking(|| Pages::new(layout, &body, prices, page_bytes)) else {
-        if cost.request_bytes > limit_bytes {
-            return close_too_expensive(route, &context, cost);
-        }
-        return run_charged(route, context, body, cost).await;
-    };
+    let fits = cost.request_bytes <= limit_bytes;
+    let should_page = !(fits && route.profile.is_paged_as_last_resort);
+    match should_page.then(|| blocking(|| Pages::new(layout, &body, prices, page_bytes))).flatten() {
+        Some(pages) => run_pages(route, context, pages).await,
+        None if fits => run_charged(route, context, body.clone(), cost).await,
+        None => refuse_too_expensive(route, &context, cost),
+    }
+}
+
+async fn run_pages(route: &Route, mut context: Context, mut pages: Pages<'_>) -> EncodedOutcome {
+    let (broker, paged_fetch) = (Arc::clone(&context.broker), Arc::new(PagedFetch::default()));
+    let (memory, limit_bytes) = (broker.memory(), broker.config().limits.shares.request_cost_bytes);
     let response_layout = Layout::response(&route.schema, context.version, route.profile.response_lists);
-    let memory = context.broker.memory();
-    let mut merger = ResponseMerger::new(&response_layout, memory);
+    let (mut merger, mut expects_response) = (ResponseMerger::new(&response_layout, memory), true);
+    context.paged_fetch = Some(Arc::clone(&paged_fetch));
     while let Some(page) = blocking(|| pages.next()) {
-        if page.cost.request_bytes > limit_bytes {
-            return close_too_expensive(route, &context, page.cost);
+        let is_produce = route.key == ProduceRequest::KEY;
+        // The records of a Produce request count too, because a page is a copy of them.
+        if page.cost.request_bytes > limit_bytes || is_produce && page.cost.total_bytes() > limit_bytes {
+            return refuse_too_expensive(route, &context, page.cost);
         }
         let _work = memory.acquire_work(page.cost.total_bytes()).await;
         let run = async {
-            let response = match route.start(context.clone(), page.body()).await {
+            let body = page.body();
+            let buffer_bytes = if is_produce { body.len() } else { context.buffer_bytes };
+            let response = match route.start(Context { buffer_bytes, ..context.clone() }, body).await {
                 EncodedOutcome::Respond(response) => response,
                 EncodedOutcome::Deferred(response) => response.await,
-                EncodedOutcome::RespondAndClose(_) | EncodedOutcome::NoResponse | EncodedOutcome::Close => Vec::new(),
+                EncodedOutcome::NoResponse => {
+                    expects_response = false;
+                    return true;
+                }
+                EncodedOutcome::RespondAndClose(_) | EncodedOutcome::Close => Vec::new(),
             };
             // An empty response means that handling this page (sub-request) failed. The cause has already been logged.
             !response.is_empty()
@@ -144,6 +161,10 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> EncodedOutco
             return EncodedOutcome::Close;
         }
     }
+    if !expects_response {
+        return EncodedOutcome::NoResponse;
+    }
+    paged_fetch.wait_if_empty().await;
     merger
         .finish()
         .inspect_err(|error| log_dropped_response(route.name, error))
@@ -155,11 +176,17 @@ fn close_malformed(route: &Route, context: &Context) -> EncodedOutcome {
     EncodedOutcome::Close
 }
 
-/// Closes the connection of a request that needs too much memory, as Kafka does above `socket.request.max.bytes`. An
-/// error response is not an option, because it would have to repeat all of the request's items.
-fn close_too_expensive(route: &Route, context: &Context, cost: Cost) -> EncodedOutcome {
+/// Refuses a request that needs too much memory and cannot be paged. A response without a top-level error code would have
+/// to repeat all of the request's items, so its connection is closed, as Kafka does above `socket.request.max.bytes`.
+fn refuse_too_expensive(route: &Route, context: &Context, cost: Cost) -> EncodedOutcome {
+    let layout = Layout::response(&route.schema, context.version, &[]);
+    let body = layout.error_response(ErrorCode::INVALID_REQUEST);
     let (client, client_id, api) = (context.connection.peer, &*context.client_id, route.name);
     let (needed_bytes, limit_bytes) = (cost.request_bytes, context.broker.config().limits.shares.request_cost_bytes);
-    warn!(%client, client_id, api, needed_bytes, limit_bytes, "connection closed: a request lists more items than fit in memory; send smaller requests, or raise ottla.memory.limit");
-    EncodedOutcome::Close
+    let outcome = if body.is_some() { "request refused" } else { "connection closed" };
+    warn!(%client, client_id, api, needed_bytes, limit_bytes, "{outcome}: a request lists more items than fit in memory; send smaller requests, or raise ottla.memory.limit");
+    let Some(body) = body else { return EncodedOutcome::Close };
+    let header_tags: &[u8] = if layout.is_flexible && route.key != ApiVersionsRequest::KEY { &[0] } else { &[] };
+    let frame = [&context.correlation_id.to_be_bytes(), header_tags, &body].concat();
+    EncodedOutcome::Respond(vec![[&(frame.len() as u32).to_be_bytes(), &frame[..]].concat().into()])
 }

@@ -41,6 +41,8 @@ pub(super) struct MemoryProfile {
     pub(super) response_lists: &'static [&'static str],
     /// Whether all memory that a waiting request retains is already charged elsewhere, as for a pending JoinGroup.
     pub(super) is_free_while_waiting: bool,
+    /// Whether pages change how the request is served, so that it is split only if it would otherwise be refused.
+    pub(super) is_paged_as_last_resort: bool,
     state_usage: StateUsage,
 }
 
@@ -54,6 +56,7 @@ const METADATA_ITEM_BYTES: usize = 256;
 const SHARE_OFFSET_BYTES: usize = 512;
 /// The extra copies charged for ListGroups and ListTransactions, which copy their filters to the coordinators.
 const FILTER_COPIES: usize = 16;
+const ALL_METADATA: StateUsage = StateUsage::All(StateKind::Metadata);
 
 impl MemoryProfile {
     fn unpaged(state_usage: StateUsage) -> MemoryProfile {
@@ -65,15 +68,28 @@ impl MemoryProfile {
         response_lists: &'static [&'static str],
         state_usage: StateUsage,
     ) -> MemoryProfile {
-        MemoryProfile { request_lists, response_lists, is_free_while_waiting: false, state_usage }
+        MemoryProfile {
+            request_lists,
+            response_lists,
+            is_free_while_waiting: false,
+            is_paged_as_last_resort: false,
+            state_usage,
+        }
     }
 
     pub(super) fn for_api(key: i16) -> MemoryProfile {
         const TOPICS: &[&str] = &["topics", "partitions"];
         const RESPONSES: &[&str] = &["responses", "partitions"];
-        const ALL_METADATA: StateUsage = StateUsage::All(StateKind::Metadata);
-        let (unpaged, paged) = (MemoryProfile::unpaged, MemoryProfile::paged);
+        let paged = MemoryProfile::paged;
+        let last_resort = |request_lists, response_lists| MemoryProfile {
+            is_paged_as_last_resort: true,
+            ..paged(request_lists, response_lists, StateUsage::Negligible)
+        };
         match key {
+            FetchRequest::KEY => last_resort(TOPICS, RESPONSES),
+            ProduceRequest::KEY => {
+                last_resort(&["topic_data", "partition_data"], &["responses", "partition_responses"])
+            }
             MetadataRequest::KEY => paged(&["topics"], &["topics"], StateUsage::Topics),
             DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], StateUsage::PerItem(CONFIGS_BYTES)),
             CreateTopicsRequest::KEY => paged(&["topics"], &["topics"], StateUsage::PerItem(NEW_TOPIC_BYTES)),
@@ -124,6 +140,13 @@ impl MemoryProfile {
             AlterConfigsRequest::KEY | IncrementalAlterConfigsRequest::KEY => {
                 paged(&["resources"], &["responses"], StateUsage::Negligible)
             }
+            _ => MemoryProfile::for_unpaged_api(key),
+        }
+    }
+
+    fn for_unpaged_api(key: i16) -> MemoryProfile {
+        let unpaged = MemoryProfile::unpaged;
+        match key {
             DescribeAclsRequest::KEY
             | describe_share_deliveries::DescribeShareDeliveriesRequest::KEY
             | DeleteAclsRequest::KEY

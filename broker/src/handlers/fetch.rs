@@ -11,6 +11,7 @@ mod read_replica;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use protocol::messages::FetchRequest;
@@ -21,7 +22,7 @@ use state::acl::{Operation, Resource};
 use state::cluster::BrokerIncarnation;
 use tokio::time::{Instant, timeout_at};
 
-use crate::context::{Context, HandlerOutcome};
+use crate::context::{Context, HandlerOutcome, PagedFetch};
 use crate::conversion::{LegacyFetch, legacy_fetch_format};
 use crate::fetch_session::{FetchPlan, PartitionSummary, SessionRequest};
 use crate::partition::{
@@ -52,6 +53,11 @@ const UNCHARGED_BYTES: usize = 8 * 1024;
 /// How long a fetch waits when there is no memory for a long poll. Without any wait the consumer would spin.
 pub(super) const SHORT_WAIT: Duration = Duration::from_millis(20);
 
+/// The size limit of the records in a paged fetch, which are copied when the pages are merged.
+const PAGED_MAX_BYTES: i32 = 1 << 20;
+/// How long a paged fetch without records waits at most. No append wakes it.
+const PAGED_WAIT_MAX: Duration = Duration::from_millis(500);
+
 /// A fetch that may have to wait for data.
 enum PendingFetch {
     Consumer(ConsumerFetch),
@@ -61,9 +67,12 @@ enum PendingFetch {
 /// Returns the available records, or waits up to `max_wait_ms` for `min_bytes`.
 pub(crate) fn handle(
     context: Context,
-    request: FetchRequest,
+    mut request: FetchRequest,
 ) -> HandlerOutcome<FetchResponse, impl Future<Output = FetchResponse> + Send> {
     let started = Instant::now();
+    if let Err(code) = restrict_if_paged(&context, &mut request) {
+        return HandlerOutcome::Respond(error_response(code));
+    }
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let wait = if context.may_wait { wait } else { wait.min(SHORT_WAIT) };
     let pending = match follower_incarnation(&context, &request) {
@@ -83,6 +92,23 @@ pub(crate) fn handle(
         },
     };
     HandlerOutcome::Deferred(pending.run(started, wait))
+}
+
+/// Makes one page of a fetch that is too large for memory independent of the others, apart from their total size.
+fn restrict_if_paged(context: &Context, request: &mut FetchRequest) -> Result<(), ErrorCode> {
+    let Some(paged) = &context.paged_fetch else { return Ok(()) };
+    if follower_incarnation(context, request).is_some() {
+        return Err(ErrorCode::INVALID_REQUEST);
+    }
+    if context.version >= FIRST_SESSION_VERSION && request.session_epoch > 0 {
+        return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+    }
+    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(PAGED_WAIT_MAX);
+    paged.wait.get_or_init(|| if request.min_bytes > 0 { wait } else { Duration::ZERO });
+    let sent_bytes = i32::try_from(paged.record_bytes.load(Ordering::Relaxed)).unwrap_or(i32::MAX);
+    request.max_bytes = request.max_bytes.min(PAGED_MAX_BYTES).saturating_sub(sent_bytes);
+    (request.session_epoch, request.max_wait_ms) = (-1, 0);
+    Ok(())
 }
 
 fn error_response(error_code: ErrorCode) -> FetchResponse {
@@ -287,6 +313,9 @@ impl ConsumerFetch {
 
     fn response(&self, mut reads: Vec<PartitionRead>) -> FetchResponse {
         read_replica::clear_redirected_records(&self.preferred_replicas, &mut reads);
+        if let Some(paged) = &self.context.paged_fetch {
+            self.limit_page(paged, &mut reads);
+        }
         let throttle_time_ms = match self.charge_quota(&reads) {
             FetchQuotaDecision { throttle_ms, is_withheld: true } => return self.throttled_response(throttle_ms),
             decision => decision.throttle_ms,
@@ -320,6 +349,16 @@ impl ConsumerFetch {
         }
         let session_id = self.plan.session_id;
         FetchResponse { throttle_time_ms, session_id, responses, node_endpoints, ..Default::default() }
+    }
+
+    /// Only the first records of the whole response may exceed its size limit, not those of each page.
+    fn limit_page(&self, paged: &PagedFetch, reads: &mut [PartitionRead]) {
+        let bytes: usize = reads.iter().map(|read| read.slice.len()).sum();
+        if bytes > self.max_total_bytes && paged.record_bytes.load(Ordering::Relaxed) > 0 {
+            reads.iter_mut().for_each(|read| read.slice.records = Records::EMPTY);
+        } else {
+            paged.record_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
     }
 
     fn charge_quota(&self, reads: &[PartitionRead]) -> FetchQuotaDecision {

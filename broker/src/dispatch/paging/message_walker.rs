@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use protocol::ErrorCode;
 use protocol::field::{Kind, StructInfo};
 
 /// The memory cost of a struct or string in a list. It covers the decoded item, its conversion for a state machine, and
@@ -27,7 +28,7 @@ pub(in crate::dispatch) struct ApiSchema {
 /// The wire layout of one version of a request or response.
 pub(in crate::dispatch) struct Layout {
     pub(super) root: Shape,
-    pub(super) is_flexible: bool,
+    pub(in crate::dispatch) is_flexible: bool,
 }
 
 /// How a value is encoded.
@@ -159,6 +160,28 @@ impl Layout {
         Ok(walker.cost)
     }
 
+    /// Encodes a response that has only a top-level error code. `None` if the response has no such field.
+    pub(in crate::dispatch) fn error_response(&self, code: ErrorCode) -> Option<Vec<u8>> {
+        let Shape::Struct { fields, .. } = &self.root else { return None };
+        let mut out = Vec::new();
+        self.put_empty(&mut out, &self.root, code);
+        fields.iter().any(|field| matches!(field, Shape::ErrorCode)).then_some(out)
+    }
+
+    fn put_empty(&self, out: &mut Vec<u8>, shape: &Shape, code: ErrorCode) {
+        match shape {
+            Shape::Fixed(bytes) => out.resize(out.len() + bytes, 0),
+            Shape::ErrorCode => out.extend_from_slice(&code.0.to_be_bytes()),
+            Shape::Text if !self.is_flexible => out.extend_from_slice(&[0, 0]),
+            Shape::Text | Shape::Bytes | Shape::Records | Shape::List { .. } => self.put_count(out, 0),
+            Shape::Struct { is_nullable: true, .. } => out.push(u8::MAX),
+            Shape::Struct { fields, .. } => {
+                fields.iter().for_each(|field| self.put_empty(out, field, code));
+                out.extend(self.is_flexible.then_some(0));
+            }
+        }
+    }
+
     /// Appends the length of a list.
     pub(super) fn put_count(&self, out: &mut Vec<u8>, count: usize) {
         if !self.is_flexible {
@@ -199,6 +222,8 @@ pub(super) struct Walker<'a> {
     bytes: &'a [u8],
     pub(super) position: usize,
     pub(super) cost: Cost,
+    /// The size of the record batches, which `cost` does not include.
+    pub(super) record_bytes: usize,
     is_flexible: bool,
     response_costs: ResponseCosts,
     limit_bytes: usize,
@@ -210,7 +235,16 @@ type WalkResult<T> = Result<T, MeasureError>;
 impl<'a> Walker<'a> {
     pub(super) fn new(layout: &Layout, bytes: &'a [u8], position: usize, response_costs: ResponseCosts) -> Walker<'a> {
         let (cost, is_flexible) = (Cost::default(), layout.is_flexible);
-        Walker { bytes, position, cost, is_flexible, response_costs, limit_bytes: usize::MAX, items: 0 }
+        Walker {
+            bytes,
+            position,
+            cost,
+            record_bytes: 0,
+            is_flexible,
+            response_costs,
+            limit_bytes: usize::MAX,
+            items: 0,
+        }
     }
 
     /// Consumes one list item.
@@ -286,7 +320,10 @@ impl<'a> Walker<'a> {
             }
             Shape::Bytes | Shape::Records => {
                 let length = self.length(true)?.unwrap_or(0);
-                self.charge(if matches!(shape, Shape::Bytes) { 2 * length } else { 0 });
+                match shape {
+                    Shape::Bytes => self.charge(2 * length),
+                    _ => self.record_bytes += length,
+                }
                 self.skip(length)?;
                 self.check_limit()
             }

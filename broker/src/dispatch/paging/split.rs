@@ -86,6 +86,8 @@ impl<'a> Pages<'a> {
         while list.count > 0 {
             let mut walker = Walker::new(self.layout, self.request, list.items.start, self.response_costs);
             walker.item(list.item, true, list.inherited_bytes).ok()?;
+            // Records cost nothing while they stay in the request, but a page is a copy.
+            walker.cost.state_bytes += walker.record_bytes;
             if count > 0 && cost.plus(walker.cost).total_bytes() > self.page_bytes {
                 break;
             }
