@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ISR: &str = "min.insync.replicas";
 /// The resource type codes of DescribeConfigs.
 const TOPIC_RESOURCE_TYPE: i8 = 2;
-const BROKER_RESOURCE_TYPE: i8 = 4;
+pub(crate) const BROKER_RESOURCE_TYPE: i8 = 4;
 /// The settings that list the controllers.
 const CONTROLLER_LIST_KEYS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
 

@@ -178,8 +178,8 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
             produce::run(cluster, args, registry).await
         }
         NativeCommand::Consume(args) => {
-            let registry = match RegistryClient::find(args.registry.registry.as_deref(), properties, &target.bootstrap)
-            {
+            let (option, uses_tls) = (args.registry.registry.as_deref(), target.security.tls.is_some());
+            let registry = match RegistryClient::find(option, properties, &target.bootstrap, uses_tls) {
                 // Without `--registry`, invalid registry settings are only a warning, because records can be printed
                 // undecoded.
                 Err(reason) if args.registry.registry.is_none() => {

@@ -295,3 +295,19 @@ fn ottla_users_are_super_users_by_default_and_cannot_be_altered_by_cli() {
         assert!(fixture.run("admin", "user list").2.contains("admin, alice"));
     }
 }
+
+#[test]
+fn any_user_finds_the_registry() {
+    let fixture = Fixture::new();
+    let created: Value = serde_json::from_str(&fixture.run_ok("admin", "user create alice -o json")).unwrap();
+    fixture.write_properties("alice", "SCRAM-SHA-512", created["password"].as_str().unwrap());
+    let mut properties = std::fs::File::options().append(true).open(fixture.path("alice")).unwrap();
+    writeln!(properties, "basic.auth.credentials.source=SASL_INHERIT").unwrap();
+    // The registry is not on its default port, and alice may not describe the broker's settings.
+    let mut command = ottla();
+    command.args(["schema", "list"]).env("OTTLA_CLIENT_CONFIG", fixture.path("alice")).env_remove("OTTLA_REGISTRY_URL");
+    let (code, out, error) = split_output(command.output().unwrap());
+    assert_eq!(code, Some(0), "{out}{error}");
+    let (code, _, error) = fixture.run("alice", "kafka-configs --describe --broker 1 --all");
+    assert_eq!(code, Some(1), "{error}");
+}

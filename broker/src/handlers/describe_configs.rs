@@ -30,7 +30,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
     let results = request.resources.into_iter().map(|resource| {
         let (resource_type, resource_name) = (resource.resource_type, &resource.resource_name);
         // Brokers compare their retention defaults, and need only `ClusterAction` for that.
-        if !(resource_type == BROKER && context.is_from_broker())
+        if !(resource_type == BROKER && (context.is_from_broker() || requests_only_the_registry(&resource)))
             && let Err(error) = authorize_configs(&context, Operation::DescribeConfigs, resource_type, resource_name)
         {
             return error_result(&resource, error);
@@ -97,6 +97,11 @@ fn describe_topic(context: &Context, name: &str) -> DescribeResult {
     }
     let overrides = image.topic_configs(name).map(|configs| (**configs).clone()).unwrap_or_default();
     Ok(config::describe_topic(&context.broker.config(), &overrides))
+}
+
+/// Every client may learn where the Schema Registry is. One that had to guess could send its password to the wrong place.
+fn requests_only_the_registry(resource: &DescribeConfigsResource) -> bool {
+    resource.configuration_keys.as_deref().is_some_and(|keys| keys == ["ottla.registry.listener"])
 }
 
 fn requests_warnings(resource: &DescribeConfigsResource) -> bool {

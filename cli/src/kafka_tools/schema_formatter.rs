@@ -73,6 +73,15 @@ impl SchemaFormat {
 pub(super) fn registry(parsed: &ParsedArgs, settings: &mut Properties) -> Result<RegistryClient, Failure> {
     let registry_settings = settings.take_registry();
     let bootstrap = parsed.required("bootstrap-server")?;
-    let registry = RegistryClient::find(registry_settings.get("schema.registry.url"), &registry_settings, bootstrap)?;
+    let url = registry_settings.get("schema.registry.url");
+    let has_login = ["basic.auth.credentials.source", "basic.auth.user.info"]
+        .iter()
+        .any(|key| registry_settings.get(key).or(registry_settings.get(&format!("schema.registry.{key}"))).is_some());
+    let uses_tls = url.is_none() && has_login && {
+        let client =
+            Properties::load_client(parsed.value("command-config")?)?.add(parsed.values("command-property"))?;
+        client.get("security.protocol").is_some_and(|protocol| protocol.to_ascii_uppercase().contains("SSL"))
+    };
+    let registry = RegistryClient::find(url, &registry_settings, bootstrap, uses_tls)?;
     registry.map(RegistryClient::required).ok_or_else(|| Failure::Input("Missing schema registry url!".into()))
 }

@@ -224,7 +224,7 @@ mod tests {
                 sender.send(()).unwrap();
             }
         });
-        let mut registry = RegistryClient::find(Some(&url), &Properties::default(), "").unwrap().unwrap();
+        let mut registry = RegistryClient::find(Some(&url), &Properties::default(), "", false).unwrap().unwrap();
         registry.is_explicit = is_explicit;
         (registry, requests)
     }

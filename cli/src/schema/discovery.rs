@@ -3,10 +3,13 @@
 //! Schema IDs are meaningful only within one registry, so another cluster's registry would decode records with the
 //! wrong schema. The broker's configuration gives the port. The registry's Kafka cluster ID confirms the match,
 //! because a port mapping or a second broker on the host can put a different registry at that address.
+//!
+//! A client that uses TLS for the brokers never sends its password over the network to a discovered registry without TLS.
 
 use std::net::IpAddr;
 
-use client::{ClientError, Target};
+use client::{ClientError, Connection, Target};
+use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use serde_json::Value;
 
 use super::registry_client::{DEFAULT_PORT, RegistryClient};
@@ -24,8 +27,8 @@ struct RegistryHint {
     cluster_id: String,
     /// The host at which the broker was reached.
     host: String,
-    /// The value of `ottla.registry.listener`; `None` if it is unset or the user may not read it.
-    listener: Option<String>,
+    /// The value of `ottla.registry.listener`, which may be unset. `None` if the broker does not reveal it.
+    listener: Option<Option<String>>,
 }
 
 /// Returns the configured registry, or else discovers the cluster's own. Returns `None` if it is configured as `none`.
@@ -37,7 +40,7 @@ pub(crate) fn locate(
     properties: &Properties,
     target: &Target,
 ) -> Result<Option<RegistryClient>, Failure> {
-    match RegistryClient::find(option, properties, &target.bootstrap)? {
+    match RegistryClient::find(option, properties, &target.bootstrap, target.security.tls.is_some())? {
         Some(default_registry) if !default_registry.is_explicit => match discover(properties, target) {
             // No broker is reachable at the default bootstrap address, so fall back to the default registry URL. With
             // no cluster in use, there is no risk of picking another cluster's registry.
@@ -51,12 +54,25 @@ pub(crate) fn locate(
 /// The registry that belongs to the cluster at `target`.
 pub(super) fn discover(properties: &Properties, target: &Target) -> Result<RegistryClient, Failure> {
     let RegistryHint { cluster_id, host, listener } = fetch_hint_blocking(target)?;
-    let Some(url) = url(&host, listener.as_deref()) else {
-        return Err(Failure::Input(format!("the broker serves no Schema Registry ({LISTENER_KEY}=none); {REMEDY}")));
+    let uses_tls = target.security.tls.is_some();
+    let mut registry = match listener.map(|listener| url(&host, listener.as_deref())) {
+        None => RegistryClient::on_default_port(&host, properties, uses_tls)?,
+        Some(Some(url)) => RegistryClient::from_urls(LISTENER_KEY, &url, properties)?,
+        Some(None) => {
+            return Err(Failure::Input(format!(
+                "the broker serves no Schema Registry ({LISTENER_KEY}=none); {REMEDY}"
+            )));
+        }
     };
-    let registry = RegistryClient::from_urls(LISTENER_KEY, &url, properties)?;
+    let (url, is_login_withheld) = (registry.url().to_owned(), uses_tls && registry.withhold_exposed_credentials());
     let identity = match registry.get::<Value>("/v1/metadata/id") {
         Err(error) if error.code == 404 => Value::Null,
+        Err(error) if error.code == 401 && is_login_withheld => {
+            return Err(Failure::Input(format!(
+                "the Schema Registry at {url} would get the password in clear text, although the broker uses TLS; give \
+                 {LISTENER_KEY} an https:// address, or accept that with --registry {url}"
+            )));
+        }
         identity => identity?,
     };
     match identity["scope"]["clusters"]["kafka-cluster"].as_str() {
@@ -85,14 +101,22 @@ async fn fetch_hint(target: &Target) -> Result<RegistryHint, ClientError> {
     let cluster_id = nodes::describe(&cluster).await?.cluster_id;
     let first = target.bootstrap.split(',').next().unwrap_or_default().trim();
     let (address, listener) = match nodes::connect_to_reachable_broker(&cluster, first).await {
-        Some((id, connection)) => {
-            let listener = crate::health::broker_settings(&connection, id, &[LISTENER_KEY]).await.pop();
-            (connection.address().to_owned(), listener)
-        }
+        Some((id, connection)) => (connection.address().to_owned(), registry_listener(&connection, id).await),
         None => (first.to_owned(), None),
     };
     let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).to_owned();
     Ok(RegistryHint { cluster_id, host, listener })
+}
+
+async fn registry_listener(connection: &Connection, broker_id: i32) -> Option<Option<String>> {
+    let resource = DescribeConfigsResource {
+        resource_type: crate::health::BROKER_RESOURCE_TYPE,
+        resource_name: broker_id.to_string(),
+        configuration_keys: Some(vec![LISTENER_KEY.to_owned()]),
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let mut entries = connection.send(&request).await.ok()?.results.into_iter().flat_map(|result| result.configs);
+    entries.find(|entry| &*entry.name == LISTENER_KEY).map(|entry| entry.value)
 }
 
 /// The URL for a value of `ottla.registry.listener`. `None` if the listener is turned off.

@@ -45,7 +45,8 @@ pub(crate) struct RegistryClient {
 
 impl RegistryClient {
     /// Returns the registry named by the option, the environment or the client properties, in that order. Defaults to
-    /// port 8081 on the bootstrap host. Returns `None` if the URL is `none`.
+    /// port 8081 on the bootstrap host. Returns `None` if the URL is `none`. With `uses_tls` for the brokers, credentials
+    /// go to the default registry only over HTTPS.
     ///
     /// # Errors
     /// Fails if the settings are invalid.
@@ -53,6 +54,7 @@ impl RegistryClient {
         option: Option<&str>,
         properties: &Properties,
         bootstrap: &str,
+        uses_tls: bool,
     ) -> Result<Option<RegistryClient>, Failure> {
         let variable = |name: &str| {
             std::env::var(name).ok().filter(|url| !url.trim().is_empty()).map(|url| (name.to_owned(), url))
@@ -63,9 +65,33 @@ impl RegistryClient {
         if configured.as_ref().is_some_and(|(_, url)| url == NONE) {
             return Ok(None);
         }
-        let is_explicit = configured.is_some();
-        let (key, urls) = configured.unwrap_or_else(|| ("--bootstrap-server".to_owned(), default_url(bootstrap)));
-        Ok(Some(RegistryClient { is_explicit, ..RegistryClient::from_urls(&key, &urls, properties)? }))
+        Ok(Some(match configured {
+            Some((key, urls)) => RegistryClient::from_urls(&key, &urls, properties)?.required(),
+            None => RegistryClient::on_default_port(bootstrap, properties, uses_tls)?,
+        }))
+    }
+
+    /// The registry on the first host of `bootstrap`, if nothing is known about it.
+    pub(super) fn on_default_port(
+        bootstrap: &str,
+        properties: &Properties,
+        uses_tls: bool,
+    ) -> Result<RegistryClient, Failure> {
+        let at = |scheme| RegistryClient::from_urls("--bootstrap-server", &default_url(scheme, bootstrap), properties);
+        let plain = at("http")?;
+        if uses_tls && plain.authorization.is_some() { at("https") } else { Ok(plain) }
+    }
+
+    /// The first URL.
+    pub(super) fn url(&self) -> &str {
+        self.base_urls.first().map_or("", |url| &url.text)
+    }
+
+    /// Drops the credentials if they would cross the network in clear text. Returns whether it did.
+    pub(super) fn withhold_exposed_credentials(&mut self) -> bool {
+        let is_loopback = |url: &HttpUrl| url.proxy.is_none() && client::health::is_loopback_host(&url.host);
+        let is_exposed = self.base_urls.iter().any(|url| !url.is_tls && !is_loopback(url));
+        self.authorization.take_if(|_| is_exposed).is_some()
     }
 
     /// Creates a client for the comma-separated `urls`. `key` is the setting that they came from, for error messages.
@@ -189,13 +215,13 @@ fn user_info(get: SettingLookup<'_>) -> Result<Option<Secret>, String> {
 }
 
 /// Returns the default registry URL on the first bootstrap host.
-fn default_url(bootstrap: &str) -> String {
+fn default_url(scheme: &str, bootstrap: &str) -> String {
     let first = bootstrap.split(',').next().unwrap_or_default().trim();
     let host = match first.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => host,
         _ => first,
     };
-    format!("http://{host}:{DEFAULT_PORT}")
+    format!("{scheme}://{host}:{DEFAULT_PORT}")
 }
 
 #[cfg(test)]
@@ -210,11 +236,11 @@ mod tests {
             ("[::1]", "http://[::1]:8081"),
             ("kafka", "http://kafka:8081"),
         ] {
-            assert_eq!(default_url(bootstrap), url);
+            assert_eq!(default_url("http", bootstrap), url);
         }
         let find = |option, settings: &[&str]| {
             let properties = Properties::default().add(settings.iter().copied()).unwrap();
-            RegistryClient::find(option, &properties, "k:1").unwrap()
+            RegistryClient::find(option, &properties, "k:1", false).unwrap()
         };
         let configured = find(Some("https://a/x,http://b"), &["schema.registry.basic.auth.user.info=me:pw"]).unwrap();
         assert_eq!(
@@ -227,5 +253,19 @@ mod tests {
         assert_eq!(inherited.authorization.unwrap().reveal(), "Basic bWU6cHc=");
         assert!(find(Some("http://a"), &[module]).unwrap().authorization.is_none());
         assert!(configured.tls.is_some() && find(Some("none"), &[]).is_none());
+    }
+
+    #[test]
+    fn a_client_of_tls_brokers_sends_no_password_to_a_guessed_or_remote_plain_registry() {
+        let login = Properties::default().add(["basic.auth.user.info=me:pw"].into_iter()).unwrap();
+        let guess = |properties, uses_tls| RegistryClient::on_default_port("k:1", properties, uses_tls).unwrap();
+        assert_eq!(guess(&login, true).url(), "https://k:8081");
+        assert_eq!(guess(&login, false).url(), "http://k:8081");
+        assert_eq!(guess(&Properties::default(), true).url(), "http://k:8081");
+        for (url, is_withheld) in [("http://k:1", true), ("https://k:1", false), ("http://127.0.0.1:1", false)] {
+            let mut registry = RegistryClient::from_urls("key", url, &login).unwrap();
+            assert_eq!(registry.withhold_exposed_credentials(), is_withheld, "{url}");
+            assert_eq!(registry.authorization.is_none(), is_withheld, "{url}");
+        }
     }
 }
