@@ -135,7 +135,8 @@ fn describe_broker(context: &Context, name: &str, with_warnings: bool) -> Descri
 /// The problems that only this broker can see, without those of groups that the client may not describe.
 fn warnings(context: &Context) -> Vec<Finding> {
     let may_describe = |group_id: &str| context.authorize_quietly(Operation::Describe, Resource::group(group_id));
-    context.broker.share_partitions().findings(may_describe)
+    let registry = context.broker.config().open_registry_warning();
+    registry.into_iter().chain(context.broker.share_partitions().findings(may_describe)).collect()
 }
 
 /// Describes a client metrics subscription, or returns the defaults if it does not exist.

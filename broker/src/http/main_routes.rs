@@ -13,7 +13,7 @@ use super::concurrency_limits::Pool;
 use super::console;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
-use crate::config::{HttpListener, Listener, Roles};
+use crate::config::{HttpListener, Roles};
 use crate::health::Health;
 use crate::{metrics, panics};
 
@@ -26,6 +26,7 @@ pub(crate) struct MainRoutes {
     /// checks and the console's static files.
     metrics_require_authn: bool,
     pages_require_authn: bool,
+    has_authenticated_kafka_clients: bool,
 }
 
 impl MainRoutes {
@@ -34,6 +35,7 @@ impl MainRoutes {
             health: Arc::clone(health),
             metrics_require_authn: config.metrics_require_authn(),
             pages_require_authn: config.pages_require_authn(),
+            has_authenticated_kafka_clients: config.has_authenticated_kafka_clients,
         }
     }
 
@@ -84,7 +86,7 @@ impl MainRoutes {
         if self.pages_require_authn {
             return console::handle(&self.health, request).await;
         }
-        if !self.has_no_sasl_listener() {
+        if self.has_authenticated_kafka_clients {
             let reason = "this broker authenticates Kafka clients, but HTTP authentication is disabled \
                  (ottla.http.login=none); set ottla.http.login=pages to let users log in to the console\n";
             return HttpResponse::text(403, reason);
@@ -96,12 +98,6 @@ impl MainRoutes {
             return HttpResponse::text(403, reason);
         }
         console::handle(&self.health, request).await
-    }
-
-    /// Whether no Kafka listener uses SASL.
-    fn has_no_sasl_listener(&self) -> bool {
-        let has_sasl = |listener: &Arc<Listener>| listener.security.sasl.is_some();
-        self.health.broker().is_none_or(|broker| !broker.config().listeners.iter().any(has_sasl))
     }
 
     async fn metrics(&self, request: &Request, set: metrics::MetricSet) -> HttpResponse {

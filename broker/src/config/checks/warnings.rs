@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use client::health::{Finding, REGISTRY_CHECK};
 use state::cluster::SecurityProtocol::SaslPlaintext;
 
 use crate::config::resolved::broker_config::{BrokerConfig, RACK_AWARE_SELECTOR, REPLICA_SELECTOR_KEY};
@@ -16,7 +17,32 @@ impl BrokerConfig {
             .into_iter()
             .chain(security_warnings)
             .chain(self.cleartext_password_warnings())
+            .chain(
+                self.open_registry_warning().map(|found| format!("{}; {}", found.what, found.cure.unwrap_or_default())),
+            )
             .collect()
+    }
+
+    /// Warns if other machines can change schemas without a login, unless the operator has evidently chosen an open broker.
+    pub(crate) fn open_registry_warning(&self) -> Option<Finding> {
+        let registry =
+            self.registry.as_ref().filter(|http| !http.pages_require_authn() && !http.listener.is_loopback_only())?;
+        let may_anyone_write = self.authorizer.as_ref().is_none_or(|authorizer| {
+            authorizer.allow_everyone_if_no_acl_found || authorizer.super_users.contains("User:ANONYMOUS")
+        });
+        let source = self.layers.source();
+        let is_implicit =
+            !registry.is_explicit && source.get("listeners").is_none() && source.get("advertised.listeners").is_some();
+        let (reason, protection) = match (registry.has_authenticated_kafka_clients, is_implicit) {
+            (true, _) => ("although Kafka clients must authenticate", "set ottla.http.login=pages"),
+            (false, true) => ("because advertised.listeners opens it on every interface", "add users with OTTLA_USERS"),
+            (false, false) => return None,
+        };
+        let port = registry.listener.port;
+        let message =
+            format!("any host that reaches port {port} can change or delete schemas in the Schema Registry, {reason}");
+        let remedy = format!("{protection}, or set ottla.registry.listener=localhost:{port} or none");
+        may_anyone_write.then(|| Finding::warn(REGISTRY_CHECK, message, remedy))
     }
 
     /// Returns one warning for each setting that is valid but probably unintended.

@@ -25,6 +25,8 @@ pub(crate) struct HttpListener {
     /// Whether the listener was configured explicitly. If so, the broker must not start without it.
     pub(crate) is_explicit: bool,
     authn_level: HttpAuthnLevel,
+    /// Whether any Kafka listener authenticates its clients, by SASL or by certificate.
+    pub(crate) has_authenticated_kafka_clients: bool,
     /// Extra host names under which browsers may address this listener, besides the advertised ones.
     pub(crate) hosts: Vec<String>,
     pub(crate) cors: CorsConfig,
@@ -68,6 +70,7 @@ impl HttpListener {
             listener,
             is_explicit,
             authn_level: HttpAuthnLevel::Disabled,
+            has_authenticated_kafka_clients: false,
             hosts: Vec::new(),
             cors: CorsConfig::default(),
             has_loopback_only_certificates: false,
@@ -106,8 +109,9 @@ impl UnresolvedHttpListener {
             kafka.iter().filter(|candidate| resolver.uses_client_certificates(candidate)).collect();
         let authenticates =
             |candidate: &Listener| candidate.security.sasl.is_some() || mtls_listeners.contains(&candidate);
+        listener.has_authenticated_kafka_clients = kafka.iter().any(authenticates);
         let default_level =
-            if kafka.iter().any(authenticates) { HttpAuthnLevel::Pages } else { HttpAuthnLevel::Disabled };
+            if listener.has_authenticated_kafka_clients { HttpAuthnLevel::Pages } else { HttpAuthnLevel::Disabled };
         listener.authn_level = authn_level.unwrap_or(default_level);
         let mut security = ListenerSecurity::default();
         if listener.authn_level != HttpAuthnLevel::Disabled {
