@@ -219,7 +219,11 @@ impl ConfigKey {
     }
 
     fn invalid(&self, value: &dyn fmt::Display, reason: &str) -> String {
-        let is_hidden = self.kind == ConfigType::Password || matches!(self.check, Check::Url(..));
+        // A URL with a password may also be given to a key that takes none.
+        let text = value.to_string();
+        let has_login = text.split_once("://").is_some_and(|(_, rest)| rest.contains('@'));
+        let is_hidden = self.kind == ConfigType::Password || matches!(self.check, Check::Url(..)) || has_login;
+        let reason = if has_login { &reason.replace(text.trim(), "[hidden]") } else { reason };
         let value: &dyn fmt::Display = if is_hidden { &"[hidden]" } else { value };
         format!("Invalid value {value} for configuration {}: {reason}", self.name)
     }

@@ -45,7 +45,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          restart and pause their connectors. HTTPS connections trust the CAs in `ssl.truststore.location`, or \
          otherwise the system's CAs.",
     )
-    .check(Check::Text(connect::check_urls, "comma-separated http or https URLs")),
+    .check(Check::Url(connect::check_urls, "comma-separated http or https URLs")),
     Key::broker(
         "ottla.disk.stall.timeout.ms",
         Long,

@@ -6,7 +6,12 @@ use super::list::split_list;
 
 /// Validates `ottla.connect.urls`.
 pub(in crate::config) fn check_urls(text: &str) -> Result<(), String> {
-    split_list(text).iter().try_for_each(|url| HttpUrl::parse(url, url).map(drop))
+    // The URL is not repeated, because it may contain a password.
+    let check = |(number, url): (usize, &String)| {
+        let hint = if url.contains('@') { ", and put the credentials in ottla.connect.login" } else { "" };
+        HttpUrl::parse(&format!("URL {number}"), url).map(drop).map_err(|problem| problem + hint)
+    };
+    (1..).zip(&split_list(text)).try_for_each(check)
 }
 
 /// Validates `ottla.connect.login`.
