@@ -3,12 +3,18 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use protocol::Uuid;
+use protocol::api::Request;
 use protocol::frame::RequestHeader;
+use protocol::messages::{
+    AddPartitionsToTxnRequest, ApiVersionsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
+    DescribeLogDirsRequest, DescribeQuorumRequest, EnvelopeRequest, FetchRequest, ListOffsetsRequest,
+    WriteTxnMarkersRequest,
+};
 use state::acl::{Operation, Resource, ResourceType};
 use state::cluster::Topic;
 use tokio::task::JoinSet;
@@ -26,6 +32,21 @@ use crate::telemetry;
 
 /// The longest client id, software name or software version that a connection keeps.
 const CLIENT_NAME_MAX_BYTES: usize = 512;
+
+/// The APIs of Kafka that brokers send to each other, apart from Fetch.
+const INTER_BROKER_APIS: [i16; 9] = [
+    AddPartitionsToTxnRequest::KEY,
+    ApiVersionsRequest::KEY,
+    DescribeConfigsRequest::KEY,
+    DescribeGroupsRequest::KEY,
+    DescribeLogDirsRequest::KEY,
+    DescribeQuorumRequest::KEY,
+    EnvelopeRequest::KEY,
+    ListOffsetsRequest::KEY,
+    WriteTxnMarkersRequest::KEY,
+];
+/// Ottla's own APIs have keys from this one on.
+const FIRST_PRIVATE_KEY: i16 = 10_000;
 
 /// A type-erased deferred response.
 type ResponseFuture<R> = Pin<Box<dyn Future<Output = R> + Send>>;
@@ -99,6 +120,8 @@ pub(crate) struct ConnectionInfo {
     client_instance_id: OnceLock<Uuid>,
     /// Set once the client opens a share session.
     pub(crate) share_sessions: OnceLock<ConnectionSessions>,
+    /// Whether the last Fetch request came from a follower.
+    pub(crate) is_follower: AtomicBool,
     /// How often all buffered responses have been written to the socket.
     pub(crate) output_drains: Arc<AtomicU64>,
 }
@@ -123,6 +146,7 @@ impl ConnectionInfo {
             throttle: Arc::default(),
             client_instance_id: OnceLock::new(),
             share_sessions: OnceLock::new(),
+            is_follower: AtomicBool::new(false),
             output_drains: Arc::default(),
         }
     }
@@ -285,9 +309,19 @@ impl Context {
         };
         let quota_account =
             QuotaAccount::if_active(self.broker.quotas(), client, self.broker.clock(), &self.connection.throttle);
-        // Inter-broker requests are exempt, because throttling them would delay the client requests that depend on
-        // them.
-        quota_account.filter(|_| !self.connection.is_unauthenticated() && !self.is_from_broker())
+        quota_account.filter(|_| !self.connection.is_unauthenticated() && !self.is_inter_broker_request())
+    }
+
+    /// Whether the request is exempt from quotas, because throttling it would delay the client requests that depend on it.
+    /// Without ACLs any client can use a broker's client ID, so that alone never exempts records or mutations.
+    fn is_inter_broker_request(&self) -> bool {
+        let is_inter_broker_api = match self.api_key {
+            FetchRequest::KEY => {
+                self.connection.is_follower.load(Ordering::Relaxed) || self.connection.principal().is_broker
+            }
+            key => key >= FIRST_PRIVATE_KEY || INTER_BROKER_APIS.contains(&key),
+        };
+        is_inter_broker_api && self.is_from_broker()
     }
 
     /// The produce latency metrics for this client id.

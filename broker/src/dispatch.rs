@@ -13,6 +13,7 @@ use std::any::Any;
 use std::future::Future;
 use std::ops::RangeInclusive;
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -324,7 +325,7 @@ struct InFlightRequest {
 
 impl InFlightRequest {
     /// Decodes the request. Returns `None` if it is malformed.
-    fn decode<R: Request>(
+    fn decode<R: Request + 'static>(
         stats: &'static Arc<ApiStats>,
         context: &Context,
         body: Bytes,
@@ -335,6 +336,10 @@ impl InFlightRequest {
         match R::decode(&mut Decoder::new(body), version) {
             Ok(request) => {
                 stats.record_request(version);
+                if let Some(fetch) = (&request as &dyn Any).downcast_ref::<FetchRequest>() {
+                    let is_follower = handlers::fetch::follower_incarnation(context, fetch).is_some();
+                    context.connection.is_follower.store(is_follower, Ordering::Relaxed);
+                }
                 let throttle =
                     context.quota_account().map(|account| RequestThrottle::new::<R>(account, context.request_bytes));
                 let is_small = R::KEY == ProduceRequest::KEY && context.request_bytes <= SMALL_PRODUCE_BYTES;

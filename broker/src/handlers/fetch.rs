@@ -117,7 +117,7 @@ fn error_response(error_code: ErrorCode) -> FetchResponse {
 
 /// Identifies the fetching replica; `None` for consumers, whose replica id is negative. Before v15 the request has no
 /// broker epoch, so the replica's current epoch in the cluster metadata is used.
-fn follower_incarnation(context: &Context, request: &FetchRequest) -> Option<BrokerIncarnation> {
+pub(crate) fn follower_incarnation(context: &Context, request: &FetchRequest) -> Option<BrokerIncarnation> {
     let state = &request.replica_state;
     let (broker_id, broker_epoch) = if context.version < FIRST_REPLICA_STATE_VERSION {
         (request.replica_id, -1)

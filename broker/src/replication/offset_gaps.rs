@@ -183,6 +183,10 @@ async fn first_batch(
     let topics = vec![FetchTopic { topic: partition.topic().into(), partitions: vec![wanted], ..Default::default() }];
     let request = FetchRequest { max_wait_ms: 0, max_bytes: 1, rack_id: RACK.into(), topics, ..Default::default() };
     let response = connection.send_version(&request, FETCH_VERSION).await?;
+    if response.responses.is_empty() && response.throttle_time_ms > 0 {
+        // A consumer quota has withheld the batch.
+        ClientError::check("comparing replicas", ErrorCode::THROTTLING_QUOTA_EXCEEDED, None)?;
+    }
     let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else { return Ok(None) };
     if data.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
         // Its metadata or this broker's is out of date, which passes.
