@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use raft::{KafkaHandler, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
-use security::Secret;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::field::display;
@@ -287,9 +286,9 @@ async fn join_cluster(
         error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
         config.clone()
     }));
-    let secret = config.membership.as_ref().and_then(|membership| membership.secret.as_ref());
-    let peer_credentials = PeerCredentials::load(&config.inter_broker_security, secret.map(Secret::reveal))
-        .map_err(BrokerError::Config)?;
+    let secrets = if config.membership.is_some() { config.peer_secrets() } else { Vec::new() };
+    let peer_credentials =
+        PeerCredentials::load(&config.inter_broker_security, secrets).map_err(BrokerError::Config)?;
     let dir_set = log_dirs::open(&config, &quorum, is_new_dir)?;
     let is_new = quorum.image().broker(node_id).is_none();
     let broker_epoch =

@@ -97,6 +97,8 @@ pub struct MultiNodeConfig {
     pub role: NodeRole,
     /// `ottla.cluster.secret`. Every peer must prove that it knows the secret.
     pub secret: Option<Secret>,
+    /// `ottla.cluster.previous.secret`, which serves as well while the nodes change to `secret` one by one.
+    pub previous_secret: Option<Secret>,
     /// How peers are authenticated if `secret` is not set, or while the secret is being added to a running cluster.
     pub peer_authn: PeerAuthn,
     /// The TLS settings for encrypting traffic and authenticating peers. `None` means plaintext.

@@ -65,6 +65,7 @@ impl Cluster {
             advertised: ("localhost".to_owned(), self.ports[&id]),
             voters: self.voter_ids.iter().map(address).collect(),
             secret: Some(Secret::new("between us")),
+            previous_secret: None,
             peer_authn: PeerAuthn::None,
             tls: self.cas.get(&id).map(|ca| tls(ca)),
         };

@@ -8,6 +8,11 @@ pub trait CredentialStore: Send + Sync {
     fn plain(&self, user: &str, password: &Secret) -> PasswordCheck;
     /// Returns the user's stored credential for this mechanism.
     fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential>;
+    /// Returns a second credential that is valid while the user's password is being changed. It must have the same salt
+    /// and iteration count as the first.
+    fn previous_scram(&self, _mechanism: Mechanism, _user: &str) -> Option<ScramCredential> {
+        None
+    }
     /// Returns the delegation token with this id, if it is still valid.
     fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential>;
     /// Verifies an OAuth bearer token and returns its subject.

@@ -3,14 +3,20 @@
 use std::path::Path;
 use std::process::Command;
 
-use client::Connection;
+use client::{Acks, Connection, Producer};
 use fastrand::Rng;
+use protocol::ErrorCode;
 use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use protocol::records::Codec;
 use security::CertificateAuthority;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
+use test_support::http_client::get;
 use test_support::supervisor::{Node, Supervisor};
+use test_support::topics::record;
 
+use crate::direct_requests::{ACKS_ALL, ReplicaClient};
+use crate::test_cluster::{TestCluster, create_topic};
 use crate::workload::{SETTINGS, Workload};
 
 pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
@@ -251,4 +257,58 @@ async fn rejected_token_is_logged_when_client_only_disconnects() {
     connection.send(&SaslAuthenticateRequest { auth_bytes: "n,,\x01auth=Bearer a.b.c\x01\x01".into() }).await.unwrap();
     drop(connection);
     node.await_line(&["failed authentication: token rejected", "client=127.0.0.1:"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_secret_is_changed_by_two_rolling_restarts() {
+    const NEW: &str = "ottla.cluster.secret=new";
+    let mut nodes = TestCluster::start_secured(3, &[]);
+    create_topic(&nodes.client().await, "t", 3, 3).await;
+    for previous in ["ottla.cluster.previous.secret=between-us", "ottla.cluster.previous.secret="] {
+        for id in 1..=3 {
+            let mut node = nodes.up.remove(&id).unwrap();
+            assert!(node.stop().success());
+            nodes.up.insert(id, node.restart_with(&[NEW, previous]));
+            nodes.until_in_sync(id, "t").await;
+            // The record is acknowledged only after every follower has logged in to its leader.
+            let mut producer = Producer::new(&nodes.client().await, Acks::All, Codec::None);
+            for partition in 0..3 {
+                producer.send("t", partition, &[record("value")]).await.unwrap();
+            }
+        }
+    }
+    assert!(nodes.up.values().all(|node| !node.log().contains(SECRET_MISMATCH)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_brokers_client_id_escapes_no_quota_and_followers_are_no_consumers() {
+    let nodes = TestCluster::start(3, &[]);
+    let quota = [
+        "quota",
+        "set",
+        "--client-id",
+        "*",
+        "producer-byte-rate=1000",
+        "consumer-byte-rate=1000",
+        "-b",
+        &nodes.bootstrap,
+    ];
+    assert!(Command::new(ottla_path()).args(quota).status().unwrap().success());
+    let cluster = nodes.client().await;
+    create_topic(&cluster, "t", 1, 3).await;
+    nodes.until_in_sync(1, "t").await;
+    let leader_id = cluster.topic("t").await.unwrap().leader(0).unwrap();
+    let (leader, client_id) = (&nodes.up[&leader_id], format!("broker-{}", leader_id % 3 + 1));
+    let mut impostor = ReplicaClient::connect(leader, "t", 0).await;
+    impostor.connection = Connection::connect(&leader.address, &client_id).await.unwrap();
+    assert_eq!(impostor.produce(ACKS_ALL, &[0; 50_000]).await, ErrorCode::NONE);
+    let has_series = |parts: [&str; 2]| {
+        get(&leader.http_address(), "/metrics").body.lines().any(|line| parts.iter().all(|part| line.contains(part)))
+    };
+    assert!(has_series(["kafka_server_produce_", &client_id]) && !has_series(["kafka_server_fetch_", &client_id]));
+    assert!(has_series(["requests_total", "\"Fetch\""]) && !has_series(["requests_total", "FetchConsumer"]));
+
+    impostor.connection = Connection::connect(&leader.address, &client_id).await.unwrap();
+    impostor.fetch(0).await;
+    assert!(has_series(["kafka_server_fetch_", &client_id]) && has_series(["requests_total", "FetchConsumer"]));
 }

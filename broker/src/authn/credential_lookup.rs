@@ -29,6 +29,7 @@ pub(super) struct CommonAccounts {
     users: BTreeMap<String, Password>,
     /// The secret shared by all nodes of the cluster.
     cluster_secret: Option<Password>,
+    previous_cluster_secret: Option<Password>,
     /// The key from which the passwords of delegation tokens are derived (`delegation.token.secret.key`).
     token_secret: Option<Secret>,
     decoys: Mutex<Decoys>,
@@ -64,6 +65,7 @@ impl CommonAccounts {
             partitions: Arc::clone(partitions),
             users: users.collect(),
             cluster_secret: cluster_secret.map(Password::new),
+            previous_cluster_secret: config.previous_secret().map(Password::new),
             token_secret: config.delegation_tokens.as_ref().map(|tokens| tokens.secret.clone()),
             decoys: Mutex::default(),
         }
@@ -256,6 +258,11 @@ impl security::CredentialStore for ListenerAccounts {
     fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
         let is_allowed = !self.is_broker_only(mechanism) || self.common.is_broker(user);
         is_allowed.then(|| self.common.credential(mechanism, user))?
+    }
+
+    fn previous_scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
+        let previous = self.common.previous_cluster_secret.as_ref().filter(|_| self.common.is_broker(user))?;
+        Some(previous.credential(mechanism, self.common.derived_parameters(mechanism, user)))
     }
 
     fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential> {

@@ -55,11 +55,11 @@ struct Claimant {
 pub(crate) fn claim_addresses_while_starting(config: &BrokerConfig, claims: &AddressClaims) -> JoinSet<()> {
     let (node_id, listener) = (config.node_id, config.inter_broker_listener.clone());
     let (security, secret, claims) = (config.inter_broker_security.clone(), config.peer_secret(), claims.clone());
-    let mut task = JoinSet::new();
+    let (mut task, secrets) = (JoinSet::new(), config.peer_secrets());
     task.spawn(async move {
         let view = claims.waiting().await;
         // Invalid credentials are reported once the quorum has started.
-        let Ok(credentials) = PeerCredentials::load(&security, secret.as_ref().map(Secret::reveal)) else { return };
+        let Ok(credentials) = PeerCredentials::load(&security, secrets) else { return };
         let claimant = Arc::new(Claimant { peers: Peers::new(node_id, listener, credentials), claims, secret });
         let others = view.image.brokers().filter(|broker| broker.broker_id != node_id);
         let watches: JoinSet<()> =

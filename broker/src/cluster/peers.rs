@@ -92,7 +92,7 @@ impl Peers {
     /// Connects to whatever runs at a broker's address.
     pub(super) async fn connect_to_address_of(&self, image: &Image, broker_id: i32) -> Result<Connection, ClientError> {
         let address = self.address(image, broker_id)?;
-        let connected = Connection::connect_as(&address, &self.client_id, &self.credentials.get().await).await;
+        let connected = self.credentials.connect(&address, &self.client_id).await;
         // Log SASL and TLS failures here: the peer is reachable but the handshake fails, and no other log line explains
         // why replication has stalled.
         connected.inspect_err(|error| match error {

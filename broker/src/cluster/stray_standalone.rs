@@ -83,9 +83,10 @@ impl Cluster {
     /// Returns `None` unless a node has made the claim, and otherwise whether that node had to authenticate.
     async fn check_claim(&self, request: &FenceStandaloneRequest, challenge: Uuid, local_ip: IpAddr) -> Option<bool> {
         // A SASL login cannot serve as the proof, because the inter-broker listener may have no SASL.
-        let secret = self.config().peer_secret();
-        if let Some(secret) = secret {
-            return HmacAlgorithm::Sha512.verify(&secret, &proof_message(challenge), &request.proof).then_some(true);
+        let secrets = self.config().peer_secrets();
+        if !secrets.is_empty() {
+            let is_proven = |secret| HmacAlgorithm::Sha512.verify(secret, &proof_message(challenge), &request.proof);
+            return secrets.iter().any(is_proven).then_some(true);
         }
         let host = Some(request.controller_host.clone()).filter(|host| !host.is_empty())?;
         let controller = MemberAddress { node_id: None, host, port: request.controller_port };

@@ -67,11 +67,24 @@ impl BrokerConfig {
     pub(crate) fn peer_secret(&self) -> Option<Secret> {
         match &self.membership {
             Some(membership) => membership.secret.clone(),
-            None => TypedReader(&self.layers)
-                .text("ottla.cluster.secret")
-                .filter(|secret| !secret.is_empty())
-                .map(Secret::new),
+            None => self.secret_setting("ottla.cluster.secret"),
         }
+    }
+
+    /// `ottla.cluster.previous.secret`, if `ottla.cluster.secret` is replacing it.
+    pub(crate) fn previous_secret(&self) -> Option<Secret> {
+        let current = self.secret_setting("ottla.cluster.secret")?;
+        self.secret_setting("ottla.cluster.previous.secret").filter(|previous| *previous != current)
+    }
+
+    /// The secrets that another node may have, in the order in which to try them. During a rolling restart that changes
+    /// the secret, every node accepts the previous one.
+    pub(crate) fn peer_secrets(&self) -> Vec<Secret> {
+        self.previous_secret().into_iter().chain(self.peer_secret()).collect()
+    }
+
+    pub(in crate::config) fn secret_setting(&self, key: &'static str) -> Option<Secret> {
+        TypedReader(&self.layers).text(key).filter(|secret| !secret.is_empty()).map(Secret::new)
     }
 
     /// The cluster ID from the settings or the data directory, if this node has one.

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{ClientError, Connection};
+use client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::prepare_join::PrepareJoinRequest;
 use raft::{ClusterContact, ContactError, MemberAddress, StoredMembers};
-use security::Secret;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
@@ -151,12 +150,11 @@ async fn look_up_controller(
     seed: &MemberAddress,
     limit: Duration,
 ) -> Result<MemberAddress, ContactError> {
-    let secret = config.peer_secret();
-    let credentials = PeerCredentials::load(&config.inter_broker_security, secret.as_ref().map(Secret::reveal))
-        .map_err(ContactError::Refused)?;
+    let credentials =
+        PeerCredentials::load(&config.inter_broker_security, config.peer_secrets()).map_err(ContactError::Refused)?;
     let request = PrepareJoinRequest { cluster_id: config.expected_cluster_id(), host: seed.host.clone() };
     let exchange = async {
-        let connection = Connection::connect_as(&member_address(seed), CLIENT_ID, &credentials.get().await).await?;
+        let connection = credentials.connect(&member_address(seed), CLIENT_ID).await?;
         connection.send_version(&request, 0).await
     };
     let timed_out = |_| ContactError::Unavailable(format!("{} does not respond", member_address(seed)));

@@ -82,6 +82,7 @@ pub(super) fn outbound_only(
         voters: if discovered.is_empty() { membership.nodes.clone() } else { discovered.clone() },
         role: config.node_role(),
         secret: membership.cluster_secret(),
+        previous_secret: config.previous_secret(),
         peer_authn: config.peer_check(),
         tls: member_tls(membership, certificates).map_err(BrokerError::Config)?,
     })
@@ -96,8 +97,8 @@ fn member_tls(
     let is_controller_listener =
         |candidate: &&Arc<ListenerCertificates>| listeners.iter().any(|listener| listener.name == candidate.listener());
     let Some(certificates) = certificates.iter().find(is_controller_listener).map(Arc::clone) else { return Ok(None) };
-    let credentials = PeerCredentials::load(&membership.security, None)?;
-    let tls = |credentials: &PeerCredentials| credentials.get_blocking().tls.as_ref().map(|tls| tls.config());
+    let credentials = PeerCredentials::load(&membership.security, Vec::new())?;
+    let tls = |credentials: &PeerCredentials| credentials.get_blocking()[0].tls.as_ref().map(|tls| tls.config());
     let first = tls(&credentials).ok_or_else(|| {
         format!(
             "listener {} uses TLS, but connections to other nodes are not configured for TLS",

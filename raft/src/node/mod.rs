@@ -116,6 +116,7 @@ impl Node {
             address: Address { host, port },
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
             secret: multi_node.secret,
+            previous_secret: multi_node.previous_secret,
             peer_check: multi_node.peer_authn,
             role: multi_node.role,
             secret_rollout: SecretRollout::new(),

@@ -3,6 +3,8 @@
 //! The caller sends its `Hello`, and the listener replies with its own. Both then prove knowledge of the cluster
 //! secret, in the same order. A proof is an HMAC-SHA-256 over both `Hello` messages. Each `Hello` has a fresh nonce, so
 //! a proof cannot be replayed on another connection. Without TLS, the traffic that follows is not encrypted.
+//!
+//! While the secret is being changed, a caller has two and sends a proof of each. The listener answers with one that both have.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -34,6 +36,9 @@ const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
 /// The node ID with which a joining node makes its first contact. No member has it.
 pub(crate) const UNASSIGNED_NODE_ID: i32 = i32::MAX;
+
+/// The size of one proof.
+const PROOF_BYTES: usize = 32;
 
 const CALLER: u8 = 0;
 const LISTENER: u8 = 1;
@@ -129,6 +134,7 @@ pub(crate) struct NodeIdentity {
     /// Never changes once set.
     pub(crate) cluster_id: OnceLock<String>,
     pub(crate) secret: Option<Secret>,
+    pub(crate) previous_secret: Option<Secret>,
     pub(crate) peer_check: PeerAuthn,
     pub(crate) role: NodeRole,
     pub(crate) secret_rollout: SecretRollout,
@@ -232,16 +238,12 @@ impl NodeIdentity {
         self.check_ids(&hello).map_err(CallError::HandshakeRejected)?;
         let lacks_secret = hello.has_secret == Some(false) || attempt == HandshakeAttempt::WithoutSecret;
         hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.accepts_without_secret(&hello));
-        let key = self.hmac_key_for(&hello);
-        framed
-            .send(PROOF, &proof(key, &proof_transcript(CALLER, &own_hello, peer_hello.payload())))
-            .await
-            .map_err(CallError::Unreachable)?;
-        if !is_valid_proof(
-            &receive_or_rejection(framed).await?,
-            key,
-            &proof_transcript(LISTENER, &own_hello, peer_hello.payload()),
-        ) {
+        let keys = if hello.has_proven_secret { self.secrets().map(Some).collect() } else { vec![self.password()] };
+        let transcript = |prover| proof_transcript(prover, &own_hello, peer_hello.payload());
+        let proofs: Vec<u8> = keys.iter().flat_map(|key| proof(*key, &transcript(CALLER))).collect();
+        framed.send(PROOF, &proofs).await.map_err(CallError::Unreachable)?;
+        let peer_proof = receive_or_rejection(framed).await?;
+        if !keys.iter().any(|key| is_valid_proof(&peer_proof, *key, &transcript(LISTENER))) {
             return Err(CallError::HandshakeRejected(self.secret_mismatch(&hello)));
         }
         self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
@@ -268,9 +270,9 @@ impl NodeIdentity {
         let own_hello = send_hello(framed, &self.hello().map_err(CallError::Unreachable)?).await?;
         let (peer_proof, transcript) =
             (receive_message(framed).await?, proof_transcript(CALLER, first_message.payload(), &own_hello));
-        hello.has_proven_secret =
-            self.secret.is_some() && is_valid_proof(&peer_proof, self.secret.as_ref(), &transcript);
-        let key = self.hmac_key_for(&hello);
+        let proven = self.secrets().find(|secret| is_valid_proof(&peer_proof, Some(secret), &transcript));
+        hello.has_proven_secret = proven.is_some();
+        let key = proven.or(self.password());
         if !hello.has_proven_secret {
             if self.secret.is_some() {
                 self.secret_rollout.wait_until_loaded().await;
@@ -292,10 +294,14 @@ impl NodeIdentity {
         Ok(Some(hello))
     }
 
-    /// Returns the HMAC key with which this node and `peer` authenticate each other, or `None` if they use no key.
-    fn hmac_key_for(&self, peer: &Hello) -> Option<&Secret> {
+    /// The cluster secret, and then the previous one.
+    fn secrets(&self) -> impl Iterator<Item = &Secret> {
+        self.secret.iter().chain(self.previous_secret.iter().filter(|_| self.secret.is_some()))
+    }
+
+    /// The HMAC key for a peer that does not use the cluster secret, or `None` if there is no key.
+    fn password(&self) -> Option<&Secret> {
         match &self.peer_check {
-            _ if peer.has_proven_secret => self.secret.as_ref(),
             PeerAuthn::Password(password) => Some(password),
             PeerAuthn::None | PeerAuthn::Address => None,
         }
@@ -378,7 +384,8 @@ impl NodeIdentity {
 
     fn secret_mismatch(&self, other: &Hello) -> HandshakeRejected {
         HandshakeRejected::Unauthenticated(format!(
-            "node {} and node {} at {} do not have the same secret: set the same ottla.cluster.secret on all nodes",
+            "node {} and node {} at {} do not have the same secret: set the same ottla.cluster.secret on all nodes; \
+             to change it, keep the old one in ottla.cluster.previous.secret until all nodes have the new one",
             self.node_id, other.node_id, other.address
         ))
     }
@@ -404,7 +411,8 @@ fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
 }
 
 fn is_valid_proof(peer_proof: &ReceivedFrame, key: Option<&Secret>, transcript: &[u8]) -> bool {
-    let is_valid = |key| HmacAlgorithm::Sha256.verify(key, transcript, peer_proof.payload());
+    let proofs = || peer_proof.payload().chunks(PROOF_BYTES).take(2);
+    let is_valid = |key| proofs().any(|proof| HmacAlgorithm::Sha256.verify(key, transcript, proof));
     peer_proof.kind() == PROOF && key.map_or(peer_proof.payload().is_empty(), is_valid)
 }
 
@@ -461,6 +469,7 @@ mod tests {
             address: Address { host: "localhost".to_owned(), port: 1 },
             cluster_id: OnceLock::new(),
             secret: Some(Secret::new("between us")),
+            previous_secret: None,
             peer_check: PeerAuthn::None,
             role: NodeRole::default(),
             secret_rollout: SecretRollout::new(),

@@ -128,6 +128,7 @@ fn config(machine: &Machine) -> QuorumConfig {
         advertised,
         voters: nodes,
         secret: None,
+        previous_secret: None,
         peer_authn: raft::PeerAuthn::None,
         tls: None,
     };

@@ -24,6 +24,8 @@ struct PendingProof {
     /// The length of the client's part of the nonce.
     client_nonce_bytes: usize,
     credential: ScramCredential,
+    /// See [`CredentialStore::previous_scram`].
+    previous_credential: Option<Box<ScramCredential>>,
     /// The account being authenticated, or the reason that the lookup failed.
     account: Result<Account, String>,
 }
@@ -68,7 +70,17 @@ impl Server {
         let response = format!("r={nonce},s={},i={}", base64::encode(&credential.salt), credential.iterations);
         let messages = format!("{},{response}", first.bare);
         let (header, client_nonce_bytes) = (first.header.to_owned(), first.nonce.len());
-        self.pending = Some(PendingProof { header, messages, nonce, client_nonce_bytes, credential, account });
+        let previous_credential =
+            credentials.previous_scram(self.mechanism, &first.user).filter(|_| !first.is_token).map(Box::new);
+        self.pending = Some(PendingProof {
+            header,
+            messages,
+            nonce,
+            client_nonce_bytes,
+            credential,
+            previous_credential,
+            account,
+        });
         Ok(SaslStep::Challenge(response.into_bytes()))
     }
 
@@ -128,12 +140,15 @@ impl Server {
         }
         let hash = ScramHash::for_mechanism(self.mechanism);
         let auth_message = format!("{},{}", pending.messages, client_final.without_proof);
-        let signature = hash.hmac(&pending.credential.stored_key, auth_message.as_bytes());
-        let client_key = xor(&signature, &client_final.proof);
-        let is_valid = client_final.proof.len() == signature.len()
-            && constant_time_eq(&hash.digest(&client_key), &pending.credential.stored_key);
-        let response =
-            format!("v={}", base64::encode(&hash.hmac(&pending.credential.server_key, auth_message.as_bytes())));
+        let is_proven = |credential: &&ScramCredential| {
+            let signature = hash.hmac(&credential.stored_key, auth_message.as_bytes());
+            let client_key = xor(&signature, &client_final.proof);
+            client_final.proof.len() == signature.len()
+                && constant_time_eq(&hash.digest(&client_key), &credential.stored_key)
+        };
+        let proven = [&pending.credential].into_iter().chain(pending.previous_credential.as_deref()).find(is_proven);
+        let (is_valid, server_key) = (proven.is_some(), &proven.unwrap_or(&pending.credential).server_key);
+        let response = format!("v={}", base64::encode(&hash.hmac(server_key, auth_message.as_bytes())));
         let Account { user, is_token_authenticated, expires_unix_ms } = pending.account?;
         if !is_valid {
             let prefix = if is_token_authenticated { "a delegation token of " } else { "" };

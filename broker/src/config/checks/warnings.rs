@@ -81,6 +81,12 @@ impl BrokerConfig {
             }
         }
         suspicious_settings.extend(loopback_warning);
+        if self.secret_setting("ottla.cluster.previous.secret").is_some() {
+            suspicious_settings.push(String::from(match self.previous_secret() {
+                Some(_) => "ottla.cluster.previous.secret still authenticates nodes; remove it once all nodes have the new secret",
+                None => "ottla.cluster.previous.secret has no effect; set ottla.cluster.secret to the new secret, or remove it",
+            }));
+        }
         for (key, replicas) in [
             ("default.replication.factor", self.default_replication_factor),
             ("offsets.topic.replication.factor", self.offsets_topic_replication_factor),

@@ -24,10 +24,16 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     )
     .check(Check::Text(check_cluster_id, "1 to 64 of A-Z a-z 0-9 _ - + / =")),
     Key::unset(
+        "ottla.cluster.previous.secret",
+        Password,
+        "The old value of `ottla.cluster.secret` while a rolling restart changes it. Nodes accept either secret until a \
+         second rolling restart removes this one. Prefer the environment variable `OTTLA_CLUSTER_PREVIOUS_SECRET`.",
+    ),
+    Key::unset(
         "ottla.cluster.secret",
         Password,
-        "The shared secret with which the nodes of a cluster authenticate each other. It can be added by a rolling \
-         restart. Prefer the environment variable `OTTLA_CLUSTER_SECRET`, or a file named by \
+        "The shared secret with which the nodes of a cluster authenticate each other. It can be added or changed by a \
+         rolling restart. Prefer the environment variable `OTTLA_CLUSTER_SECRET`, or a file named by \
          `OTTLA_CLUSTER_SECRET_FILE`.",
     ),
     Key::unset(
