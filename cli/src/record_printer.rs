@@ -1,5 +1,6 @@
 //! Formats consumed records as text, JSON or CSV.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
 use bytes::Bytes;
@@ -62,28 +63,48 @@ struct JsonRecord<'a> {
     partition: i32,
     offset: i64,
     timestamp_ms: i64,
-    key: Option<String>,
-    value: Option<String>,
+    key: Option<Cow<'a, str>>,
+    value: Option<Cow<'a, str>>,
     headers: Vec<JsonHeader<'a>>,
+    key_encoding: Option<Encoding>,
+    value_encoding: Option<Encoding>,
 }
 
 #[derive(Serialize)]
 struct JsonHeader<'a> {
-    name: &'a str,
-    value: Option<String>,
+    name: Cow<'a, str>,
+    value: Option<Cow<'a, str>>,
+    /// Present only if the name is not text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name_encoding: Option<Encoding>,
+    /// Present only if the value is not text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_encoding: Option<Encoding>,
+}
+
+/// How a JSON string stands for bytes. The names are those of the CSV format.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Encoding {
+    Text,
+    Hex,
+    /// The record was decoded by its schema.
+    Json,
 }
 
 /// Writes one record as a line: the selected fields in the order and format of Kafka's console consumer, then the
-/// value. Bytes are written unchanged, except that JSON output replaces invalid UTF-8.
+/// value. `decoded` is the record as decoded by its schema. No byte is lost: JSON output has hexadecimal where it cannot have text.
 pub(crate) fn write_record(
     out: &mut (impl Write + ?Sized),
     args: &PrintArgs,
     record: &FetchedRecord,
+    decoded: Option<&FetchedRecord>,
 ) -> io::Result<()> {
     if args.format() == RecordFormat::Json {
-        serde_json::to_writer(&mut *out, &json(record))?;
+        serde_json::to_writer(&mut *out, &json(record, decoded))?;
         return out.write_all(b"\n");
     }
+    let record = decoded.unwrap_or(record);
     if args.print_timestamp {
         write!(out, "Timestamp:{}\t", record.timestamp_ms)?;
     }
@@ -137,7 +158,8 @@ fn write_headers(out: &mut (impl Write + ?Sized), record: &FetchedRecord) -> io:
     }
     for (index, (name, value)) in record.headers.iter().enumerate() {
         out.write_all(if index == 0 { b"" } else { b"," })?;
-        write!(out, "{name}:")?;
+        out.write_all(record.binary_header_names.get(&index).map_or(name.as_bytes(), |name| name))?;
+        out.write_all(b":")?;
         out.write_all(or_null(value))?;
     }
     Ok(())
@@ -147,16 +169,40 @@ fn or_null(bytes: &Option<Bytes>) -> &[u8] {
     bytes.as_deref().unwrap_or(b"null")
 }
 
-fn json(record: &FetchedRecord) -> JsonRecord<'_> {
-    let text = |bytes: &Option<Bytes>| bytes.as_deref().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+fn json<'a>(record: &'a FetchedRecord, decoded: Option<&'a FetchedRecord>) -> JsonRecord<'a> {
+    let (key, key_encoding) = encode(cell(&record.key, decoded.map(|decoded| &decoded.key))).unzip();
+    let (value, value_encoding) = encode(cell(&record.value, decoded.map(|decoded| &decoded.value))).unzip();
+    let header = |(index, (name, value)): (usize, &'a (String, Option<Bytes>))| {
+        let binary_name = record.binary_header_names.get(&index);
+        let (value, value_encoding) = encode(cell(value, None)).unzip();
+        JsonHeader {
+            name: binary_name.map_or(name.into(), |name| readable::hex(name).into()),
+            value,
+            name_encoding: binary_name.map(|_| Encoding::Hex),
+            value_encoding: value_encoding.filter(|encoding| *encoding != Encoding::Text),
+        }
+    };
     JsonRecord {
         topic: &record.topic,
         partition: record.partition,
         offset: record.offset,
         timestamp_ms: record.timestamp_ms,
-        key: text(&record.key),
-        value: text(&record.value),
-        headers: record.headers.iter().map(|(name, value)| JsonHeader { name, value: text(value) }).collect(),
+        key,
+        value,
+        headers: record.headers.iter().enumerate().map(header).collect(),
+        key_encoding,
+        value_encoding,
+    }
+}
+
+fn encode(cell: Cell<'_>) -> Option<(Cow<'_, str>, Encoding)> {
+    match cell {
+        Cell::Null => None,
+        Cell::Json(json) => Some((json.into(), Encoding::Json)),
+        Cell::Bytes(bytes) => Some(match std::str::from_utf8(bytes) {
+            Ok(text) => (text.into(), Encoding::Text),
+            Err(_) => (readable::hex(bytes).into(), Encoding::Hex),
+        }),
     }
 }
 
@@ -177,9 +223,10 @@ mod tests {
             key: key.map(Bytes::from),
             value: Some("v".into()),
             headers: headers.iter().map(header).collect(),
+            binary_header_names: [].into(),
         };
         let mut line = Vec::new();
-        write_record(&mut line, &args, &record).unwrap();
+        write_record(&mut line, &args, &record, None).unwrap();
         String::from_utf8(line).unwrap()
     }
 
@@ -228,6 +275,7 @@ mod tests {
             key: Some("=k".into()),
             value: Some(Bytes::from_static(b"\0\0\0\0\x01\x0e")),
             headers: Vec::new(),
+            binary_header_names: [].into(),
         };
         let decoded = FetchedRecord { value: Some("7".into()), ..record.clone() };
         let mut line = Vec::new();
@@ -238,7 +286,30 @@ mod tests {
     #[test]
     fn json_output_contains_all_fields() {
         let json = PrintArgs { json: true, ..default_args() };
-        let expected = r#"{"topic":"t","partition":1,"offset":42,"timestamp_ms":7,"key":null,"value":"v","headers":[{"name":"a","value":"1"}]}"#;
+        let expected = r#"{"topic":"t","partition":1,"offset":42,"timestamp_ms":7,"key":null,"value":"v","headers":[{"name":"a","value":"1"}],"key_encoding":null,"value_encoding":"text"}"#;
         assert_eq!(printed(json, None, &[("a", Some("1"))]), format!("{expected}\n"));
+    }
+
+    #[test]
+    fn json_output_loses_no_bytes_and_names_each_encoding() {
+        let binary = Bytes::from_static(b"\x01\x02\xff\xfe");
+        let record = FetchedRecord {
+            topic: "t".into(),
+            partition: 1,
+            offset: 42,
+            timestamp_ms: 7,
+            timestamp_type: TimestampType::CreateTime,
+            key: Some(binary.clone()),
+            value: Some(Bytes::from_static(b"\0\0\0\0\x01\x0e")),
+            headers: vec![("\u{fffd}".into(), Some(binary))],
+            binary_header_names: [(0, Bytes::from_static(b"\xff"))].into(),
+        };
+        let decoded = FetchedRecord { value: Some("7".into()), ..record.clone() };
+        let printed = serde_json::to_string(&json(&record, Some(&decoded))).unwrap();
+        let header = r#"{"name":"ff","value":"0102fffe","name_encoding":"hex","value_encoding":"hex"}"#;
+        let expected = format!(
+            r#""key":"0102fffe","value":"7","headers":[{header}],"key_encoding":"hex","value_encoding":"json"}}"#
+        );
+        assert!(printed.ends_with(&expected), "{printed}");
     }
 }

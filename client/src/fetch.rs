@@ -1,7 +1,7 @@
 //! Sending a Fetch request to one broker, and decoding the records in the response as the consumer takes them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +48,8 @@ pub struct FetchedRecord {
     pub value: Option<Bytes>,
     /// The record headers. Invalid UTF-8 in a header name becomes replacement characters.
     pub headers: Vec<(String, Option<Bytes>)>,
+    /// The exact bytes of the header names that are not UTF-8, by index in `headers`.
+    pub binary_header_names: BTreeMap<usize, Bytes>,
 }
 
 /// Consecutive records of one partition.
@@ -266,6 +268,7 @@ pub(crate) fn to_fetched(topic_partition: &TopicPartition, batch: &Batch<'_>, re
     let header = |header: Header<'_>| {
         (String::from_utf8_lossy(header.key).into_owned(), header.value.map(Bytes::copy_from_slice))
     };
+    let binary_names = record.headers.iter().enumerate().filter(|(_, header)| std::str::from_utf8(header.key).is_err());
     FetchedRecord {
         topic: Arc::clone(&topic_partition.topic),
         partition: topic_partition.partition,
@@ -275,6 +278,7 @@ pub(crate) fn to_fetched(topic_partition: &TopicPartition, batch: &Batch<'_>, re
         key: record.key.map(Bytes::copy_from_slice),
         value: record.value.map(Bytes::copy_from_slice),
         headers: record.headers.iter().map(header).collect(),
+        binary_header_names: binary_names.map(|(index, header)| (index, Bytes::copy_from_slice(header.key))).collect(),
     }
 }
 
@@ -335,24 +339,36 @@ mod tests {
         builder.build().to_vec()
     }
 
+    /// Decodes a response that fits in one chunk.
+    fn decode(
+        target: &FetchTarget,
+        isolation: Isolation,
+        data: PartitionData,
+    ) -> Result<FetchedPartition, ClientError> {
+        let mut out = ChunkWriter { leader: 0, chunks: mpsc::channel(1).0, partitions: Vec::new(), held_bytes: 0 };
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        runtime.block_on(decode_partition(target, isolation, data, &mut out))?;
+        out.partitions.remove(0).1
+    }
+
     #[test]
     fn fetch_starts_mid_batch_and_ignores_truncated_tail() {
         let mut bytes = batch(3, &["a", "b", "c"]);
         let second = batch(6, &["d"]);
         bytes.extend_from_slice(&second[..second.len() - 1]);
-        let fetched = decode_partition(&target(4), Isolation::ReadUncommitted, data(bytes)).unwrap();
+        let fetched = decode(&target(4), Isolation::ReadUncommitted, data(bytes)).unwrap();
         let offsets: Vec<i64> = fetched.records.iter().map(|record| record.offset).collect();
-        assert_eq!((offsets, fetched.next_offset, fetched.end_offset), (vec![4, 5], 6, 9));
+        assert_eq!((offsets, fetched.offsets.end, fetched.end_offset), (vec![4, 5], 6, 9));
     }
 
     #[test]
     fn corrupt_batch_error_names_partition_and_offset() {
         let mut bytes = batch(0, &["a"]);
         bytes.truncate(bytes.len() - 1);
-        let error = decode_partition(&target(0), Isolation::ReadUncommitted, data(bytes)).unwrap_err();
+        let error = decode(&target(0), Isolation::ReadUncommitted, data(bytes)).unwrap_err();
         assert!(matches!(error, ClientError::Corrupt { ref what, .. } if what == "t-0 at offset 0"), "{error}");
         let rejected = PartitionData { error_code: ErrorCode::OFFSET_OUT_OF_RANGE, ..Default::default() };
-        let rejected = decode_partition(&target(0), Isolation::ReadUncommitted, rejected).unwrap_err();
+        let rejected = decode(&target(0), Isolation::ReadUncommitted, rejected).unwrap_err();
         assert_eq!(rejected.code(), Some(ErrorCode::OFFSET_OUT_OF_RANGE));
     }
 
@@ -390,10 +406,10 @@ mod tests {
                 aborted_transactions: Some(vec![transaction(2, 7), transaction(1, 0)]),
                 ..data(log[from..].concat())
             };
-            let fetched = decode_partition(&target(from as i64), isolation, response).unwrap();
+            let fetched = decode(&target(from as i64), isolation, response).unwrap();
             let text = |record: &FetchedRecord| String::from_utf8(record.value.clone().unwrap().to_vec()).unwrap();
             let values: Vec<String> = fetched.records.iter().map(text).collect();
-            (values.join("; "), fetched.next_offset, fetched.end_offset)
+            (values.join("; "), fetched.offsets.end, fetched.end_offset)
         };
         let visible = "committed; of no transaction; the next transaction";
         assert_eq!(read(Isolation::ReadCommitted, 0), (visible.into(), 9, 9));

@@ -62,10 +62,9 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
             return Ok(false);
         }
         let decoded = decode(scope)?;
-        let shown = decoded.as_ref().unwrap_or(record);
         match is_csv {
             true => write_row(out, record, decoded.as_ref())?,
-            false => write_record(out, &args.print, shown)?,
+            false => write_record(out, &args.print, record, decoded.as_ref())?,
         }
         Ok(true)
     };

@@ -208,6 +208,7 @@ mod tests {
             key: key.map(Bytes::from_static),
             value: Some("v".into()),
             headers: vec![("a".into(), None), ("b".into(), Some("2".into()))],
+            binary_header_names: [].into(),
         };
         let mut line = Vec::new();
         RecordFormat::new(&mut settings).unwrap().write(&mut line, &record).unwrap();

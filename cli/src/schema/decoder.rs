@@ -239,6 +239,7 @@ mod tests {
             key: None,
             value: Some(value.into()),
             headers: Vec::new(),
+            binary_header_names: [].into(),
         }
     }
 
