@@ -72,6 +72,12 @@ pub fn reported_factor(declared: &DeclaredTopic, replica_counts: impl IntoIterat
 /// Compares a declaration with the existing topic, if any.
 pub fn plan(declared: &DeclaredTopic, existing: Option<&ExistingTopic>) -> Plan {
     let Some(existing) = existing else { return Plan::Create };
+    if declared.is_config_blank && declared.config.is_empty() && !existing.config.is_empty() {
+        return Plan::Reject(
+            "config has no value, which would reset all of the topic's settings; list them, or write `config: {}`"
+                .into(),
+        );
+    }
     let mut changes = Vec::new();
     if let Some(partitions) = declared.partitions {
         let from = existing.partitions;
@@ -136,7 +142,7 @@ mod tests {
     fn declared(partitions: Option<i32>, replicas: Option<i16>, config: &[(&str, &str)]) -> DeclaredTopic {
         let config = config.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
         let location = SourceLocation { file: "f".into(), line: 1 };
-        DeclaredTopic { name: "t".into(), location, partitions, replicas, config }
+        DeclaredTopic { name: "t".into(), location, partitions, replicas, config, is_config_blank: false }
     }
 
     fn existing(config: &[(&str, &str)]) -> ExistingTopic {

@@ -31,6 +31,8 @@ const DESCRIPTIVE_KEYS: [&str; 5] = ["version", "apiVersion", "description", "co
 /// The annotations, with their values, that make Strimzi skip a topic.
 const UNMANAGED: [(&str, bool); 2] = [("strimzi.io/managed", false), ("strimzi.io/pause-reconciliation", true)];
 
+const NO_VALUE: &str = "the value is missing; set one, or remove the line to use the broker's default";
+
 /// A source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceLocation {
@@ -59,6 +61,8 @@ pub struct DeclaredTopic {
     pub replicas: Option<i16>,
     /// The complete set of config overrides. Settings not listed get the broker's default.
     pub config: BTreeMap<String, String>,
+    /// Whether the file has the key `config` without any value, as a template leaves it if its variable is unset.
+    pub is_config_blank: bool,
 }
 
 /// The result of parsing one declaration.
@@ -337,6 +341,7 @@ impl Reader<'_> {
             partitions: None,
             replicas: None,
             config: BTreeMap::new(),
+            is_config_blank: false,
         };
         let known = [name_key, "partitions", "replicas", "config"];
         let mut seen = BTreeSet::new();
@@ -356,6 +361,7 @@ impl Reader<'_> {
                 return Err(problem(format!("{canonical_key} is already set under another spelling")));
             }
             match (canonical_key, &node.value) {
+                ("config", Value::Null) => topic.is_config_blank = true,
                 (_, Value::Null) => {}
                 ("partitions", Value::Text(text)) => topic.partitions = Some(parse_count(text).map_err(problem)?),
                 ("replicas", Value::Text(text)) => topic.replicas = Some(parse_count(text).map_err(problem)?),
@@ -400,8 +406,8 @@ impl Reader<'_> {
     }
 }
 
-/// Parses topic settings. A list, as in `cleanup.policy: [compact, delete]`, is joined with commas. Null values are
-/// skipped.
+/// Parses topic settings. A list, as in `cleanup.policy: [compact, delete]`, is joined with commas. A missing value is
+/// an error: an unset template variable would otherwise reset the setting, and so delete records.
 fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineError> {
     let mut config = BTreeMap::new();
     for (key, node) in settings {
@@ -410,7 +416,10 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineE
             return Err(problem("not a topic setting; it belongs at the same level as config, check its indentation"));
         }
         let text = match &node.value {
-            Value::Null => continue,
+            Value::Null => return Err(problem(NO_VALUE)),
+            Value::Text(text) if text.trim().is_empty() && !key.ends_with(".throttled.replicas") => {
+                return Err(problem(NO_VALUE));
+            }
             Value::Text(text) => Some(text.clone()),
             Value::List(items) => items.iter().map(text_of).collect::<Option<Vec<_>>>().map(|texts| texts.join(",")),
             Value::Map(_) => None,

@@ -307,11 +307,11 @@ fn sole_value<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>,
     node.map_or(Ok(None), |node| check(node, &[key]).map(|()| get(node, key)))
 }
 
-/// Returns the scalar at `key`, if present. A list or a map is an error: treating it as absent would apply a default,
-/// such as any host, that may grant more access than intended.
+/// Returns the scalar at `key`, if present. A list, a map or a missing value is an error: treating it as absent would
+/// apply a default, such as any host, that may grant more access than intended.
 fn optional_scalar<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
     match get(node, key) {
-        Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {
+        Some(value) if !matches!(value.value, Value::Text(_)) => {
             Err(LineError::new(value.key_line, format!("{key}: expected a single value")))
         }
         value => Ok(value.and_then(text_of)),

@@ -137,6 +137,7 @@ fn declared_topic_values_match_normalized_broker_values() {
         };
         let name = || key.name.to_owned();
         let declared = DeclaredTopic {
+            is_config_blank: false,
             name: "t".into(),
             location: SourceLocation { file: "f".into(), line: 1 },
             partitions: None,

@@ -19,7 +19,7 @@ spec:
     preallocate: true
     min.insync.replicas: \"2\"
     cleanup.policy: [compact, delete]
-    segment.ms: null
+    # segment.ms is not set
 ---
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaTopic
@@ -228,4 +228,27 @@ metadata: {resourceVersion: ''}
         assert_eq!(a.config["retention.ms"], "-1");
     }
     assert!(matches!(read_file("f", &format!("---\n\u{feff}{HEAD}")).as_slice(), [ParsedTopic::Topic(_)]));
+}
+
+#[test]
+fn a_setting_without_a_value_never_resets_it() {
+    for setting in [
+        "retention.ms:",
+        "cleanup.policy:",
+        "cleanup.policy: ''",
+        "retention.ms: null",
+        "retention.ms: ~",
+        "- retention.ms=",
+    ] {
+        let found = read_file("f", &format!("- name: t\n  config:\n    {setting}\n"));
+        let [ParsedTopic::Invalid { location, reason, .. }] = &found[..] else { panic!("{setting}: {found:?}") };
+        assert!(location.line == 3 && reason.contains("the value is missing"), "{setting}: {found:?}");
+    }
+    let config = BTreeMap::from([("retention.ms".to_owned(), Some("-1".to_owned()))]);
+    let existing = crate::ExistingTopic { partitions: 1, replicas: 1, config };
+    for (line, is_rejected) in [("config:", true), ("config: {}", false)] {
+        let found = read_file("f", &format!("- name: t\n  {line}\n"));
+        let [ParsedTopic::Topic(topic)] = &found[..] else { panic!("{found:?}") };
+        assert_eq!(matches!(crate::plan(topic, Some(&existing)), crate::Plan::Reject(_)), is_rejected, "{line}");
+    }
 }
