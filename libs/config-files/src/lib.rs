@@ -11,6 +11,7 @@ mod duration;
 mod kubernetes;
 pub mod properties;
 pub mod providers;
+mod size;
 mod sources;
 pub mod strimzi;
 mod text_encoding;
@@ -22,6 +23,7 @@ mod users;
 mod yaml;
 
 pub use duration::parse_duration_ms;
+pub use size::{PlainUnits, parse_size_bytes};
 pub use sources::{Source, SourceError, read_file, read_limited, read_path, read_stream};
 pub use text_encoding::{decode, is_blank, is_utf16, lines, trim_trailing_blank_lines};
 pub use topic_config_values::canonical;

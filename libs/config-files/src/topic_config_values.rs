@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::size::{PlainUnits, parse_size_bytes};
+
 /// The maximum number of digits when parsing an integer: enough for an `i64`, plus trailing zeros that a negative
 /// exponent cancels, as in `1000e-3`.
 const DIGITS_MAX: usize = 36;
@@ -57,7 +59,7 @@ pub fn canonical(name: &str, text: &str) -> Result<String, String> {
     let value = match ValueType::of_setting(name) {
         ValueType::Flag => parse_bool(text).map(|value| value.to_string()),
         ValueType::Integer => number(parse_integer(text)),
-        ValueType::Bytes => number(parse_integer(text).or(parse_size_bytes(text)?)),
+        ValueType::Bytes => number(parse_size_bytes(text, PlainUnits::Refused)?),
         ValueType::Time => number(parse_integer(text).or_else(|| parse_duration_ms(text))),
         ValueType::Ratio => ratio(text).map(|ratio| ratio.to_string()),
         ValueType::List => Some(list_items(text).collect::<Vec<_>>().join(",")),
@@ -130,29 +132,8 @@ fn strip_underscores(text: &str) -> Option<String> {
     text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)).then(|| text.replace('_', ""))
 }
 
-fn ratio(text: &str) -> Option<f64> {
+pub(crate) fn ratio(text: &str) -> Option<f64> {
     strip_underscores(text)?.parse().ok().filter(|ratio: &f64| ratio.is_finite())
-}
-
-/// Parses a size such as `64Mi`, `64MiB` or `1.5 GiB`.
-fn parse_size_bytes(text: &str) -> Result<Option<i64>, String> {
-    const UNITS: [(char, u32); 4] = [('k', 10), ('m', 20), ('g', 30), ('t', 40)];
-    let (number, unit) = split_unit(text);
-    let lower = unit.to_ascii_lowercase();
-    let Some((letter, shift)) = UNITS.into_iter().find(|(letter, _)| lower.starts_with(*letter)) else {
-        return Ok(None);
-    };
-    match &lower[1..] {
-        "i" | "ib" => Ok(multiply(number, 1 << shift)),
-        "" | "b" => {
-            let binary = letter.to_ascii_uppercase();
-            Err(format!(
-                "{text} has an ambiguous unit (powers of 1000 or of 1024); write {number}{binary}iB, or a number \
-                 of bytes"
-            ))
-        }
-        _ => Ok(None),
-    }
 }
 
 /// Parses a duration such as `7d`, `12h`, `30m`, `45s`, `500ms`, `7 days` or `1h30m`.
@@ -177,11 +158,6 @@ fn parse_duration_ms(text: &str) -> Option<i64> {
             return Some(sum);
         }
     }
-}
-
-fn split_unit(text: &str) -> (&str, &str) {
-    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    (number.trim(), &text[number.len()..])
 }
 
 /// Returns `number * unit` if the product is an integer.
@@ -262,7 +238,7 @@ mod tests {
             ("message.format.version", "3.0", "3.0"),
             // These are passed through for the broker to reject.
             ("retention.ms", "soon", "soon"),
-            ("segment.bytes", "1.0000001Ki", "1.0000001Ki"),
+            ("segment.bytes", "1.5", "1.5"),
             ("preallocate", "perhaps", "perhaps"),
         ] {
             assert_eq!(canonical(name, text).as_deref(), Ok(value), "{name}={text}");

@@ -1,22 +1,14 @@
 //! Parses human-readable sizes such as `64MiB`.
 
+use declared::{PlainUnits, parse_size_bytes};
+
 /// The minimum memory limit: one large request and one fetch must fit.
 pub(crate) const MIN_MEMORY_BYTES: u64 = 16 << 20;
 
 /// Parses a size such as `67108864`, `64MiB`, `64m` or `1 GiB` into bytes. All units are binary, however they are
 /// spelled.
 pub(crate) fn parse_size(text: &str) -> Option<u64> {
-    let text = text.trim();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let shift = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "b" => 0,
-        "k" | "kb" | "ki" | "kib" => 10,
-        "m" | "mb" | "mi" | "mib" => 20,
-        "g" | "gb" | "gi" | "gib" => 30,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(1 << shift)
+    parse_size_bytes(text, PlainUnits::Binary).ok()??.try_into().ok()
 }
 
 /// Validates a memory limit.
@@ -75,7 +67,7 @@ mod tests {
         for (text, bytes) in [("67108864", 64 << 20), ("64MiB", 64 << 20), (" 64 m ", 64 << 20), ("1G", 1 << 30)] {
             assert_eq!(parse_size(text), Some(bytes), "{text}");
         }
-        for text in ["", "MiB", "-1", "1.5G", "1T", "99999999999999999999", "18446744073709551615k"] {
+        for text in ["", "MiB", "-1", "1.5", "1P", "99999999999999999999", "18446744073709551615k"] {
             assert_eq!(parse_size(text), None, "{text}");
         }
         assert!(check_memory_size("1MiB").is_err());
