@@ -93,11 +93,15 @@ impl Route {
     }
 }
 
+const FETCH_VERSIONS: RangeInclusive<i16> = 0..=18;
+/// The statistics of the Fetch requests that do not come from followers.
+pub(crate) static CONSUMER_FETCH_STATS: LazyLock<Arc<ApiStats>> = LazyLock::new(|| ApiStats::new(&FETCH_VERSIONS));
+
 /// The dispatch table, sorted by API key.
 pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     let mut routes = vec![
         mostly_sync_deferred::<ProduceRequest, _, _>(0..=13, handlers::produce::handle),
-        sync_deferred::<FetchRequest, _, _>(0..=18, handlers::fetch::handle),
+        sync_deferred::<FetchRequest, _, _>(FETCH_VERSIONS, handlers::fetch::handle),
         async_immediate::<ListOffsetsRequest, _, _>(0..=11, handlers::list_offsets::handle),
         async_immediate::<MetadataRequest, _, _>(0..=13, handlers::metadata::handle),
         async_deferred::<OffsetCommitRequest, _, _>(0..=10, handlers::offset_commit::handle),
@@ -313,6 +317,8 @@ fn route<R: Request>(
 /// The metrics, quota and encoding state of an in-flight request.
 struct InFlightRequest {
     stats: &'static Arc<ApiStats>,
+    /// Set for a consumer's fetch, which counts in both.
+    consumer_stats: Option<&'static Arc<ApiStats>>,
     /// The memory budgets that the response is charged to. `None` if the response is known to be small.
     memory: Option<Arc<Memory>>,
     started: Instant,
@@ -336,16 +342,28 @@ impl InFlightRequest {
         match R::decode(&mut Decoder::new(body), version) {
             Ok(request) => {
                 stats.record_request(version);
+                let mut consumer_stats = None;
                 if let Some(fetch) = (&request as &dyn Any).downcast_ref::<FetchRequest>() {
                     let is_follower = handlers::fetch::follower_incarnation(context, fetch).is_some();
                     context.connection.is_follower.store(is_follower, Ordering::Relaxed);
+                    consumer_stats = (!is_follower).then(|| &*CONSUMER_FETCH_STATS);
+                    consumer_stats.iter().for_each(|stats| stats.record_request(version));
                 }
                 let throttle =
                     context.quota_account().map(|account| RequestThrottle::new::<R>(account, context.request_bytes));
                 let is_small = R::KEY == ProduceRequest::KEY && context.request_bytes <= SMALL_PRODUCE_BYTES;
                 let memory = (!is_small).then(|| Arc::clone(context.broker.memory()));
                 Some((
-                    InFlightRequest { stats, memory, started, produce_latency, throttle, version, correlation_id },
+                    InFlightRequest {
+                        stats,
+                        consumer_stats,
+                        memory,
+                        started,
+                        produce_latency,
+                        throttle,
+                        version,
+                        correlation_id,
+                    },
                     request,
                 ))
             }
@@ -368,7 +386,7 @@ impl InFlightRequest {
         let pending = match result {
             HandlerOutcome::Deferred(pending) => pending,
             result => {
-                self.stats.record_immediate(local_time);
+                self.all_stats().for_each(|stats| stats.record_immediate(local_time));
                 record_produce_latency(self.produce_latency.as_ref(), local_time);
                 return match result {
                     HandlerOutcome::Respond(response) => EncodedOutcome::Respond(self.encode::<R>(response)),
@@ -380,15 +398,23 @@ impl InFlightRequest {
                 };
             }
         };
-        let delayed_guard = self.stats.start_delayed(local_time);
+        let delayed_guards =
+            [Some(self.stats), self.consumer_stats].map(|stats| Some(stats?.start_delayed(local_time)));
         EncodedOutcome::Deferred(Box::pin(async move {
             let response = pending.await;
             let result = self.encode::<R>(response);
             let total = self.started.elapsed();
-            delayed_guard.complete(total, total.saturating_sub(local_time));
+            delayed_guards
+                .into_iter()
+                .flatten()
+                .for_each(|guard| guard.complete(total, total.saturating_sub(local_time)));
             record_produce_latency(self.produce_latency.as_ref(), total);
             result
         }))
+    }
+
+    fn all_stats(&self) -> impl Iterator<Item = &'static Arc<ApiStats>> {
+        [self.stats].into_iter().chain(self.consumer_stats)
     }
 
     /// Encodes the response. Returns no chunks if it fits neither in memory nor in a spill file; the connection is then
@@ -401,7 +427,7 @@ impl InFlightRequest {
         if let Some(throttle) = &self.throttle {
             throttle.apply(&mut response);
         }
-        self.stats.record_errors(&response);
+        self.all_stats().for_each(|stats| stats.record_errors(&response));
         let chunks = frame::encode_response(R::KEY, self.version, self.correlation_id, &response);
         let bytes: usize = chunks.iter().map(Bytes::len).sum();
         let Some(memory) = self.memory.as_ref().filter(|_| bytes > UNCHARGED_BYTES) else { return chunks };

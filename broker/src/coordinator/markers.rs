@@ -29,18 +29,19 @@ impl TransactionCoordinators {
     /// Writes a marker to each partition, local or remote. A partition missing from the result may not have received
     /// it.
     pub(super) async fn send_markers(&self, marker: TxnMarker, partitions: &Partitions) -> Vec<PartitionMarkerResult> {
-        let image = self.cluster.image();
+        let (image, mut leaderless) = (self.cluster.image(), 0);
         let (mut results, mut by_leader) = (Vec::new(), BTreeMap::<i32, Partitions>::new());
         for (topic, index) in each_partition(partitions) {
             match image.topic(topic).and_then(|topic| topic.partition(index)).map(|partition| partition.leader) {
                 None => results.push((topic.to_owned(), index, MarkerResult::PartitionDeleted)),
                 // Leave the partition out of the results, so that the marker is retried once it has a leader.
-                Some(NO_LEADER) => {}
+                Some(NO_LEADER) => leaderless += 1,
                 Some(leader) => {
                     by_leader.entry(leader).or_default().entry(topic.to_owned()).or_default().insert(index);
                 }
             }
         }
+        self.marker_queues.on_attempt(marker.producer_id, leaderless);
         let local = by_leader.remove(&self.cluster.node_id()).unwrap_or_default();
         let send = |(leader, partitions)| {
             tokio::spawn(txn_rpcs::send_markers(Arc::clone(&self.cluster), leader, marker, partitions))

@@ -12,6 +12,7 @@ mod leadership;
 #[cfg(test)]
 mod leadership_tests;
 mod loading;
+mod marker_queues;
 mod markers;
 mod partition_errors;
 mod pausable_clock;

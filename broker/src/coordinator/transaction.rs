@@ -21,6 +21,7 @@ use super::coordinators::{Coordinators, leader_for_id};
 use super::group::GroupCoordinators;
 use super::handle::{CoordinatorHandle, CoordinatorResponseFuture, EffectGuard, WeakCoordinatorHandle};
 use super::loading::{LoadTimes, RecordCodec};
+use super::marker_queues::MarkerQueues;
 use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
@@ -57,6 +58,7 @@ pub(crate) struct TransactionCoordinators {
     pub(super) commit_gate: Arc<RwLock<()>>,
     /// Notified when a transaction's markers have been written.
     completed: Notify,
+    pub(crate) marker_queues: MarkerQueues,
 }
 
 impl TransactionCoordinators {
@@ -76,6 +78,7 @@ impl TransactionCoordinators {
                 coordinators,
                 commit_gate: Arc::default(),
                 completed: Notify::new(),
+                marker_queues: MarkerQueues::default(),
             }
         })
     }
@@ -239,7 +242,8 @@ async fn write_markers_and_report(
     // This task writes no more markers, so release the guard that keeps the coordinator from reloading.
     drop(effect_guard);
     let (transactional_id, attempt) = (markers.transactional_id, markers.attempt);
-    submit(&handle, TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results })).await;
+    let written = TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results });
+    transactions.marker_queues.while_completing(submit(&handle, written)).await;
     transactions.completed.notify_waiters();
 }
 

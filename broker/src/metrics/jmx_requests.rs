@@ -4,7 +4,7 @@ use super::exposition::Exposition;
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
 use super::scrape_snapshot::ScrapeView;
-use crate::dispatch::ROUTES;
+use crate::dispatch::{CONSUMER_FETCH_STATS, ROUTES};
 use crate::instruments::{ApiStats, Histogram};
 
 type HistogramAccessor = fn(&ApiStats) -> &Histogram;
@@ -19,13 +19,9 @@ const LATENCY_FAMILIES: &[(&str, &str, HistogramAccessor)] = &[
     }),
 ];
 
-/// Returns every API, and Fetch a second time as `FetchConsumer`, Kafka's name for fetches that are not from
-/// followers.
+/// Returns every API, and `FetchConsumer`, Kafka's name for the fetches that are not from followers.
 fn apis() -> impl Iterator<Item = (&'static str, &'static ApiStats)> {
-    ROUTES.iter().flat_map(|route| {
-        let alias = (route.name == "Fetch").then_some("FetchConsumer");
-        std::iter::once(route.name).chain(alias).map(|name| (name, &*route.stats))
-    })
+    ROUTES.iter().map(|route| (route.name, &*route.stats)).chain([("FetchConsumer", &**CONSUMER_FETCH_STATS)])
 }
 
 pub(super) fn write(_: &ScrapeView<'_>, out: &mut Exposition<'_>) {

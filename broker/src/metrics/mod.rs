@@ -111,6 +111,7 @@ fn write(
             kafka_exporter::write(&view, out);
             kafka_exporter::write_groups(&view, out);
             transactions::write(transactions, out);
+            transactions::write_marker_queues(view.broker, out);
             share_groups::write(&view, out);
             backup::write(&view, out);
             ottla::write(&view, out);

@@ -53,18 +53,21 @@ async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
 /// omitted, so that alerts do not see a false drop.
 pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
     write_load_times("kafka_server_transaction_coordinator_metrics", &TRANSACTION_LOAD_TIMES, out);
-    // Kafka's two marker queues are always reported as empty. Failed marker writes are retried and counted in
-    // `ottla_transaction_marker_retries_total`.
-    let prefix = "kafka_coordinator_transaction_transactionmarkerchannelmanager";
-    let help = "Transaction markers queued for partitions whose leader is unknown.";
-    out.single(&format!("{prefix}_unknowndestinationqueuesize"), Gauge, help, 0);
-    let help = "Transactions whose completion is waiting to be appended to the transaction log.";
-    out.single(&format!("{prefix}_logappendretryqueuesize"), Gauge, help, 0);
     let help = "Scrapes that omitted transactions because a coordinator did not respond.";
     out.single("ottla_metrics_transactions_unanswered_total", Counter, help, INCOMPLETE_SCRAPES.get());
     if let Some(view) = view {
         write_counts(view, out);
     }
+}
+
+/// Writes the two gauges of Kafka's marker channel, which are known even if a coordinator does not respond.
+pub(super) fn write_marker_queues(broker: &Broker, out: &mut Exposition<'_>) {
+    let (prefix, queues) =
+        ("kafka_coordinator_transaction_transactionmarkerchannelmanager", &broker.transactions().marker_queues);
+    let help = "Transaction markers queued for partitions whose leader is unknown.";
+    out.single(&format!("{prefix}_unknowndestinationqueuesize"), Gauge, help, queues.leaderless_markers());
+    let help = "Transactions whose completion is waiting to be appended to the transaction log.";
+    out.single(&format!("{prefix}_logappendretryqueuesize"), Gauge, help, queues.completing_transactions());
 }
 
 fn write_counts(TransactionView { counts, totals }: &TransactionView, out: &mut Exposition<'_>) {

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::elections::ELECTIONS;
-use crate::dispatch::ROUTES;
+use crate::dispatch::{CONSUMER_FETCH_STATS, ROUTES};
 use crate::instruments::{Gauge, rotate_client_windows};
 use crate::partition::FLUSH_STATS;
 
@@ -54,6 +54,7 @@ pub(crate) async fn rotate_windows(mut stop: watch::Receiver<bool>) {
             _ = stop.changed() => return,
         }
         ROUTES.iter().for_each(|route| route.stats.rotate_window());
+        CONSUMER_FETCH_STATS.rotate_window();
         FLUSH_STATS.latency.rotate_window();
         ELECTIONS.rotate_window();
         rotate_client_windows();

@@ -1,0 +1,49 @@
+//! Counts the transactions that cannot end yet, for the two gauges of Kafka's marker channel.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::instruments::Gauge;
+use crate::mutex::lock;
+
+/// A transaction whose markers were not retried for this long has moved to another coordinator.
+const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(crate) struct MarkerQueues {
+    /// By producer ID, how many partitions had no leader at the last attempt, and the time of that attempt.
+    leaderless: Mutex<HashMap<i64, (usize, Instant)>>,
+    completing: Gauge,
+}
+
+impl MarkerQueues {
+    /// The markers that wait for their partition to get a leader.
+    pub(crate) fn leaderless_markers(&self) -> usize {
+        let mut leaderless = lock(&self.leaderless);
+        leaderless.retain(|_, (_, attempted_at)| attempted_at.elapsed() < RETRY_INTERVAL_MAX);
+        leaderless.values().map(|(partitions, _)| partitions).sum()
+    }
+
+    /// The transactions whose markers are written, and that wait for the transaction log.
+    pub(crate) fn completing_transactions(&self) -> i64 {
+        self.completing.get()
+    }
+
+    pub(super) fn on_attempt(&self, producer_id: i64, leaderless_partitions: usize) {
+        let mut leaderless = lock(&self.leaderless);
+        match leaderless_partitions {
+            0 => drop(leaderless.remove(&producer_id)),
+            partitions => drop(leaderless.insert(producer_id, (partitions, Instant::now()))),
+        }
+    }
+
+    /// Counts a transaction until `append` has finished, which must not be cancelled.
+    pub(super) async fn while_completing(&self, append: impl Future<Output = ()>) {
+        self.completing.add(1);
+        append.await;
+        self.completing.add(-1);
+    }
+}
