@@ -11,7 +11,8 @@ use test_support::http_client::{HttpResponse, get, send, send_raw};
 
 /// Sends a request without a body. `line` is its method and path.
 fn request(address: &str, line: &str, headers: &[&str]) -> HttpResponse {
-    send_raw(address, &format!("{line} HTTP/1.1\r\nConnection: close\r\n{}\r\n\r\n", headers.join("\r\n")))
+    let host = if headers.iter().any(|header| header.starts_with("Host:")) { "" } else { "Host: localhost\r\n" };
+    send_raw(address, &format!("{line} HTTP/1.1\r\n{host}Connection: close\r\n{}\r\n\r\n", headers.join("\r\n")))
 }
 
 fn open(address: &str, bytes: &str) -> TcpStream {
@@ -57,7 +58,7 @@ fn stalled_uploads_stay_within_their_budget_and_block_no_small_request() {
     let broker = BrokerProcess::start(&["ottla.memory.limit=64MiB"]);
     let address = broker.registry_address();
     let before = broker.anonymous_bytes();
-    let head = "POST /subjects/s/versions HTTP/1.1\r\nContent-Length: 2000000\r\n\r\n";
+    let head = "POST /subjects/s/versions HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2000000\r\n\r\n";
     let body = vec![b' '; 1_000_000];
     let upload = |_| {
         let mut stream = open(&address, head);
@@ -130,7 +131,9 @@ fn confluent_cors_and_mode_mutability_variables_apply() {
         let length = body.len();
         send_raw(
             &address,
-            &format!("PUT {path} HTTP/1.1\r\n{origin}\r\n{headers}\r\nContent-Length: {length}\r\n\r\n{body}"),
+            &format!(
+                "PUT {path} HTTP/1.1\r\nHost: localhost\r\n{origin}\r\n{headers}\r\nContent-Length: {length}\r\n\r\n{body}"
+            ),
         )
     };
     assert_eq!(put("/config", origin, r#"{"compatibility":"FULL"}"#).status, 200);

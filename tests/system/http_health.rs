@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::http_client::{exchange, get};
+use test_support::http_client::{exchange, get, send};
 use test_support::ports::free_port;
 
 #[test]
@@ -30,7 +30,8 @@ fn running_broker_reports_live_ready_and_version() {
 #[test]
 fn keep_alive_connection_serves_several_requests() {
     let broker = BrokerProcess::start(&[]);
-    let request = "GET /livez HTTP/1.1\r\n\r\n".repeat(3) + "HEAD /livez HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let request = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(3)
+        + "HEAD /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let responses = String::from_utf8(exchange(&broker.http_address(), request.as_bytes())).unwrap();
     assert_eq!(responses.matches("HTTP/1.1 200 OK").count(), 4, "{responses}");
     assert_eq!(responses.matches("\r\n\r\nok\n").count(), 3, "HEAD has no body: {responses}");
@@ -42,13 +43,15 @@ fn malformed_http_requests_are_rejected() {
     let broker = BrokerProcess::start(&[]);
     let address = broker.http_address();
     for (request, status) in [
-        (b"POST /livez HTTP/1.1\r\n\r\nGET /livez HTTP/1.1\r\nConnection: close\r\n\r\n".to_vec(), 405),
-        (b"GET /livez HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello".to_vec(), 413),
-        (b"GET /livez HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n".to_vec(), 413),
+        (b"POST /livez HTTP/1.1\r\nHost: localhost\r\n\r\nGET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".to_vec(), 405),
+        (b"GET /livez HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello".to_vec(), 413),
+        (b"GET /livez HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n".to_vec(), 413),
+        (b"GET /livez HTTP/1.1\r\n\r\n".to_vec(), 400),
+        (b"GET /livez HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n".to_vec(), 400),
         (b"GET /livez HTTP/9\r\n\r\n".to_vec(), 400),
         (b"\x16\x03\x01\x02\x00\x01\x00\n\r\n".to_vec(), 400),
         ([b"GET /".to_vec(), vec![b'a'; 100_000]].concat(), 431),
-        ([b"GET / HTTP/1.1\r\n".to_vec(), b"a: b\r\n".repeat(10_000)].concat(), 431),
+        ([b"GET / HTTP/1.1\r\nHost: localhost\r\n".to_vec(), b"a: b\r\n".repeat(10_000)].concat(), 431),
     ] {
         let before = Instant::now();
         let response = exchange(&address, &request);
@@ -71,7 +74,7 @@ fn idle_http_connections_do_not_block_new_clients() {
         let mut stream = TcpStream::connect(&address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
         let mut response = [0; 12];
-        let sent = stream.write_all(b"GET /livez HTTP/1.1\r\n\r\n");
+        let sent = stream.write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n");
         if sent.and_then(|()| stream.read_exact(&mut response)).is_ok() {
             assert_eq!(&response, b"HTTP/1.1 200");
             break;
@@ -118,4 +121,25 @@ fn busy_http_port_fails_startup_only_if_configured_explicitly() {
 fn http_listeners_can_be_disabled() {
     let broker = BrokerProcess::start(&["ottla.http.listener=none", "ottla.registry.listener=none"]);
     assert!(!broker.log().contains("over HTTP"), "{}", broker.log());
+}
+
+#[test]
+fn responses_have_a_date_and_a_405_lists_exactly_the_methods_that_work() {
+    let broker = BrokerProcess::start(&[]);
+    let (http, registry) = (broker.http_address(), broker.registry_address());
+    assert!(exchange(&http, b"GET /livez HTTP/1.0\r\n\r\n").starts_with(b"HTTP/1.0 200 "), "HTTP/1.0 needs no Host");
+    let console = "cluster me reassignments lag groups users connectors snippets brokers/1/settings topics topics/t \
+                   topics/t/groups topics/t/schemas topics/t/messages topics/t/partitions topics/t/replicas topics/t/settings \
+                   groups/g groups/g/history groups/g/offsets acls acls/check users/u quotas connectors/c/n/pause schemas/subjects";
+    let paths = console.split_whitespace().map(|path| (&http, format!("/api/{path}")));
+    for (address, path) in paths.chain([(&http, "/livez".into()), (&registry, "/config".into())]) {
+        let responses =
+            ["GET", "POST", "PUT", "PATCH", "DELETE"].map(|method| (method, send(address, method, &path, "")));
+        let (_, refused) = responses.iter().find(|(_, response)| response.status == 405).expect(&path);
+        let allowed = refused.head.lines().find_map(|line| line.strip_prefix("Allow:")).expect(&path);
+        for (method, response) in &responses {
+            assert_eq!(allowed.contains(method), response.status != 405, "{method} {path}: {allowed}");
+            assert!(response.head.contains("\r\nDate: "), "{}", response.head);
+        }
+    }
 }

@@ -108,7 +108,7 @@ async fn serve_requests(shared: Arc<ListenerState>, slot: Arc<Slot>, stream: Box
     let mut builder = http1::Builder::new();
     // Disable hyper's own timeout, because `Slot`, the listener's entry for this connection, enforces all timeouts.
     builder.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES).max_header_size(HEAD_MAX_BYTES);
-    let mut connection = builder.title_case_headers(true).auto_date_header(false).serve_connection(transport, service);
+    let mut connection = builder.title_case_headers(true).serve_connection(transport, service);
     // After a parse error hyper has sent an error response, so close gracefully. After any other error, an abrupt close
     // tells the client that data is missing.
     if (&mut connection).await.err().is_none_or(|error| error.is_parse()) {

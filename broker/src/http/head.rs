@@ -1,9 +1,9 @@
 //! The head of an HTTP request: its request line and headers, exposed as strings.
 
-use hyper::Request;
 use hyper::body::Body;
 use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
+use hyper::{Request, Version};
 
 /// A request without its body.
 #[derive(Debug)]
@@ -48,6 +48,14 @@ impl RequestHead {
     /// header.
     pub(super) fn host(&self) -> Option<&str> {
         self.parts.uri.authority().map(|authority| authority.as_str()).or_else(|| self.header("host"))
+    }
+
+    /// Whether the request has one `Host` header, which only HTTP/1.0 may omit (RFC 9112, section 3.2).
+    pub(super) fn has_valid_host(&self) -> bool {
+        match self.parts.headers.get_all("host").iter().count() {
+            0 => self.parts.version < Version::HTTP_11,
+            count => count == 1,
+        }
     }
 
     /// Returns the first header with this name, ignoring case.

@@ -7,6 +7,8 @@ use registry::Response as RegistryResponse;
 use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, HostCheck, Request, ResponseFuture, RoutePolicy, Routes};
+use crate::authz::Caller;
+use crate::broker::Broker;
 use crate::health::Health;
 use crate::schema_registry::RawRequest;
 
@@ -24,12 +26,12 @@ impl RegistryRoutes {
         RegistryRoutes { health: Arc::clone(health) }
     }
 
-    async fn route(&self, request: &Request) -> RegistryResponse {
+    async fn route(&self, request: &Request) -> HttpResponse {
         let Some(broker) = self.health.running_broker() else {
-            return RegistryResponse::error(503, 50301, "The broker is starting or shutting down");
+            return response(RegistryResponse::error(503, 50301, "The broker is starting or shutting down"));
         };
         let Ok(body) = std::str::from_utf8(&request.body) else {
-            return RegistryResponse::error(400, 400, "The request body is not valid UTF-8");
+            return response(RegistryResponse::error(400, 400, "The request body is not valid UTF-8"));
         };
         let text = |name: &str| request.header(name).map(str::to_owned);
         let registry_request = RawRequest {
@@ -44,7 +46,7 @@ impl RegistryRoutes {
                 .is_some_and(|on| on.eq_ignore_ascii_case("true")),
             body: body.to_owned(),
         };
-        broker.schema_registry().handle(&registry_request, request.client.caller()).await
+        call_registry(&broker, registry_request, request.client.caller()).await
     }
 }
 
@@ -65,18 +67,27 @@ impl Routes for RegistryRoutes {
     }
 
     fn handle(&self, request: Request) -> ResponseFuture<'_> {
-        Box::pin(async move {
-            let registry_response = self.route(&request).await;
-            let allowed = (request.method() == "OPTIONS" && registry_response.status == 200)
-                .then(|| registry_response.body.clone());
-            let response = response(registry_response);
-            if let Some(allowed) = allowed { response.with_header("Allow", allowed) } else { response }
-        })
+        Box::pin(async move { self.route(&request).await })
     }
 
     fn rejection(&self, status: u16, reason: &str) -> HttpResponse {
         response(RegistryResponse::error(status, u32::from(status), reason))
     }
+}
+
+/// Lets the registry handle a request. It lists the methods of a path in the body of its response to OPTIONS.
+pub(super) async fn call_registry(broker: &Broker, mut request: RawRequest, caller: Caller<'_>) -> HttpResponse {
+    let handled = broker.schema_registry().handle(&request, caller).await;
+    let allowed = match handled.status {
+        200 if request.method == "OPTIONS" => handled.body.clone(),
+        405 => {
+            (request.method, request.accept, request.content_type) = ("OPTIONS".to_owned(), None, None);
+            let methods = broker.schema_registry().handle(&request, caller).await;
+            if methods.status == 200 { methods.body } else { String::new() }
+        }
+        _ => return response(handled),
+    };
+    response(handled).with_header("Allow", allowed)
 }
 
 fn response(registry_response: RegistryResponse) -> HttpResponse {

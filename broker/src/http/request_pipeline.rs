@@ -31,6 +31,8 @@ const TOO_MANY_STREAMS: HttpRejection = HttpRejection {
     status: 503,
     reason: "too many tails, searches or downloads are open; close one, or raise ottla.memory.limit",
 };
+const INVALID_HOST: HttpRejection =
+    HttpRejection { status: 400, reason: "the request must have exactly one Host header" };
 const TOO_LARGE: HttpRejection = HttpRejection { status: 413, reason: "the request body is too large" };
 
 /// The state shared by the requests of one connection.
@@ -50,7 +52,7 @@ impl Exchange {
     ) -> hyper::Response<ResponseBody> {
         let (head, incoming) = RequestHead::split(request);
         let (head, mut unread) = (Arc::new(head), Some(incoming).filter(|body| !body.is_end_stream()));
-        let mut response = match framing {
+        let mut response = match framing.and(if head.has_valid_host() { Ok(()) } else { Err(INVALID_HOST) }) {
             Ok(()) => self.handle(&head, &mut unread).await.unwrap_or_else(|rejection| rejection),
             Err(rejection) => self.reject(rejection).close_connection(),
         };

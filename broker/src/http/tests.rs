@@ -125,7 +125,11 @@ impl Fixture {
         let mut response = Vec::new();
         timeout(TIMEOUT, reader.read_to_end(&mut response)).await.expect("the connection closes").unwrap();
         drop(sending.await.unwrap());
-        String::from_utf8(response).unwrap()
+        String::from_utf8(response)
+            .unwrap()
+            .split_inclusive("\r\n")
+            .filter(|line| !line.starts_with("Date: "))
+            .collect()
     }
 
     async fn status(&self, request: &str) -> u16 {
@@ -139,11 +143,11 @@ const PLAINTEXT: &str = "listeners=PLAINTEXT://127.0.0.1:0";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pipelined_requests_get_ordered_responses_for_any_fragmentation() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
-    let requests = "POST /a%2Fb?c=%20 HTTP/1.1\r\nX-One: 1\r\nContent-Length: 5\r\n\r\nhello\r\n\
-                    PUT /b HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\nTrailer: 1\r\n\r\n\
-                    HEAD /c HTTP/1.1\r\n\r\n\
-                    GET /stream HTTP/1.1\r\n\r\n\
-                    DELETE /d HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let requests = "POST /a%2Fb?c=%20 HTTP/1.1\r\nHost: localhost\r\nX-One: 1\r\nContent-Length: 5\r\n\r\nhello\r\n\
+                    PUT /b HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2;x=y\r\nde\r\n0\r\nTrailer: 1\r\n\r\n\
+                    HEAD /c HTTP/1.1\r\nHost: localhost\r\n\r\n\
+                    GET /stream HTTP/1.1\r\nHost: localhost\r\n\r\n\
+                    DELETE /d HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let head = |length: usize| {
         format!(
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\nX-Two: ab\r\n\
@@ -164,10 +168,12 @@ async fn pipelined_requests_get_ordered_responses_for_any_fragmentation() {
     }
     let old = fixture.send("GET /stream HTTP/1.0\r\n\r\n", usize::MAX).await;
     assert!(old.ends_with("\r\n\r\none,two") && !old.contains("chunked"), "{old}");
-    let torn = fixture.send("GET /torn HTTP/1.1\r\n\r\n", usize::MAX).await;
+    let torn = fixture.send("GET /torn HTTP/1.1\r\nHost: localhost\r\n\r\n", usize::MAX).await;
     assert!(torn.ends_with("4\r\none,\r\n3\r\ntwo\r\n"), "the client can detect the truncation: {torn}");
     let body = "x".repeat(BODY_MAX_BYTES);
-    let large = format!("PUT / HTTP/1.1\r\nConnection: close\r\nContent-Length: {BODY_MAX_BYTES}\r\n\r\n{body}");
+    let large = format!(
+        "PUT / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {BODY_MAX_BYTES}\r\n\r\n{body}"
+    );
     assert!(fixture.send(&large, usize::MAX).await.ends_with(&format!("[{body}]")));
     let shared = &fixture.server.shared;
     assert_eq!([&shared.request_budget, &shared.response_budget].map(|budget| budget.used_bytes()), [0, 0]);
@@ -178,12 +184,12 @@ async fn rejected_request_gets_an_error_status_and_closes_the_connection() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
     let long = "x".repeat(BODY_MAX_BYTES + 1);
     for (request, status) in [
-        (format!("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{long}", long.len()), 413),
-        (format!("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{long}\r\n0\r\n\r\n", long.len()), 413),
-        ("POST /bodiless HTTP/1.1\r\nContent-Length: 1\r\n\r\nx".to_owned(), 413),
-        ("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nxGET / HTTP/1.1\r\n\r\n".to_owned(), 400),
-        ("POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nx".to_owned(), 400),
-        ("POST / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n".to_owned(), 400),
+        (format!("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{long}", long.len()), 413),
+        (format!("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{long}\r\n0\r\n\r\n", long.len()), 413),
+        ("POST /bodiless HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx".to_owned(), 413),
+        ("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nxGET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_owned(), 400),
+        ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nx".to_owned(), 400),
+        ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n".to_owned(), 400),
         ("POST /guarded HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nx".to_owned(), 415),
         ("GET /guarded HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n".to_owned(), 403),
     ] {
@@ -199,8 +205,9 @@ async fn rejected_request_gets_an_error_status_and_closes_the_connection() {
 async fn ambiguous_framing_is_rejected_anywhere_on_a_connection() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
     // Valid requests whose bodies look like headers, and end in the middle of a line.
-    let sized = "PUT / HTTP/1.1\r\nContent-Length: 20\r\n\r\n\nContent-Length: 1\nx";
-    let chunked = "PUT / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n12\r\nContent-Length: 1\n\r\n0\r\n\r\n";
+    let sized = "PUT / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 20\r\n\r\n\nContent-Length: 1\nx";
+    let chunked =
+        "PUT / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n12\r\nContent-Length: 1\n\r\n0\r\n\r\n";
     for (fields, expected) in [
         ("no colon", 400),
         ("Content-Length : 1", 400),
@@ -221,8 +228,9 @@ async fn ambiguous_framing_is_rejected_anywhere_on_a_connection() {
         ("Transfer-Encoding: \u{b}chunked", 400),
         ("Expect: money", 417),
     ] {
-        let requests =
-            format!("{sized}{chunked}{sized}POST / HTTP/1.1\r\n{fields}\r\n\r\n0\r\n\r\nGET / HTTP/1.1\r\n\r\n");
+        let requests = format!(
+            "{sized}{chunked}{sized}POST / HTTP/1.1\r\nHost: localhost\r\n{fields}\r\n\r\n0\r\n\r\nGET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        );
         for step in [3, usize::MAX] {
             let response = fixture.send(&requests, step).await;
             let statuses: Vec<u16> =
@@ -231,15 +239,21 @@ async fn ambiguous_framing_is_rejected_anywhere_on_a_connection() {
         }
     }
     assert_eq!(fixture.status("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n").await, 400);
-    assert_eq!(fixture.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(15 << 10))).await, 200);
-    assert_eq!(fixture.status(&format!("GET / HTTP/1.1\r\nCookie: {}\r\n", "x".repeat(16 << 10))).await, 431);
+    assert_eq!(
+        fixture.status(&format!("GET / HTTP/1.1\r\nHost: localhost\r\nCookie: {}\r\n", "x".repeat(15 << 10))).await,
+        200
+    );
+    assert_eq!(
+        fixture.status(&format!("GET / HTTP/1.1\r\nHost: localhost\r\nCookie: {}\r\n", "x".repeat(16 << 10))).await,
+        431
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn latin_1_headers_and_a_half_closed_connection_are_served() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
     let mut stream = fixture.connect().await;
-    let requests = b"GET /stream HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nCookie: a=\xe9\r\nX-One: caf\xe9\r\n\r\n";
+    let requests = b"GET /stream HTTP/1.1\r\nHost: localhost\r\n\r\nGET / HTTP/1.1\r\nHost: localhost\r\nCookie: a=\xe9\r\nX-One: caf\xe9\r\n\r\n";
     stream.write_all(requests).await.unwrap();
     stream.shutdown().await.unwrap();
     let mut response = String::new();
@@ -251,18 +265,18 @@ async fn latin_1_headers_and_a_half_closed_connection_are_served() {
 async fn a_panic_in_a_route_fails_only_its_request() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
     let response =
-        fixture.send("GET /panic HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
+        fixture.send("GET /panic HTTP/1.1\r\nHost: localhost\r\n\r\nGET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", usize::MAX).await;
     assert!(response.starts_with("HTTP/1.1 500 ") && response.contains("HTTP/1.1 200 "), "{response}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_reader_is_evicted_to_free_response_memory() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
-    let request = "GET /large HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let request = "GET /large HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let mut stalled = fixture.connect().await;
     stalled.write_all(request.as_bytes()).await.unwrap();
     timeout(TIMEOUT, stalled.read_u8()).await.unwrap().unwrap();
-    assert_eq!(fixture.status("GET / HTTP/1.1\r\n").await, 200);
+    assert_eq!(fixture.status("GET / HTTP/1.1\r\nHost: localhost\r\n").await, 200);
     assert!(fixture.send(request, usize::MAX).await.len() > LARGE_BYTES);
     let mut received = Vec::new();
     let _ = timeout(TIMEOUT, stalled.read_to_end(&mut received)).await.unwrap();
@@ -273,7 +287,10 @@ async fn stalled_reader_is_evicted_to_free_response_memory() {
 async fn expect_100_continue_is_honored() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
     let mut stream = fixture.connect().await;
-    stream.write_all(b"POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n").await.unwrap();
+    stream
+        .write_all(b"POST / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
+        .await
+        .unwrap();
     let mut interim = [0; 25];
     timeout(TIMEOUT, stream.read_exact(&mut interim)).await.unwrap().unwrap();
     assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
@@ -282,7 +299,9 @@ async fn expect_100_continue_is_honored() {
     timeout(TIMEOUT, stream.read_exact(&mut response)).await.unwrap().unwrap();
     assert_eq!(response, b"HTTP/1.1 200 OK");
     // The server sends no 100 Continue for a body that it rejects.
-    let rejected = fixture.send("POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 100001\r\n\r\n", 100).await;
+    let rejected = fixture
+        .send("POST / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 100001\r\n\r\n", 100)
+        .await;
     assert!(rejected.starts_with("HTTP/1.1 413 "), "{rejected}");
 }
 
@@ -294,14 +313,21 @@ fn basic(user: &str, password: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn basic_auth_uses_the_same_accounts_as_sasl() {
     let fixture = Fixture::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
-    let challenge = fixture.send("GET /login HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX).await;
+    let challenge =
+        fixture.send("GET /login HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", usize::MAX).await;
     assert!(
         challenge.starts_with("HTTP/1.1 401 ") && challenge.contains("\r\nWww-Authenticate: Basic realm="),
         "{challenge}"
     );
-    assert_eq!(fixture.status("GET / HTTP/1.1\r\n").await, 200, "no credentials are required");
-    assert_eq!(fixture.status(&format!("GET /login HTTP/1.1\r\n{}", basic("alice", "guess"))).await, 401);
-    assert_eq!(fixture.status(&format!("GET /cluster HTTP/1.1\r\n{}", basic("alice", "a-secret"))).await, 200);
+    assert_eq!(fixture.status("GET / HTTP/1.1\r\nHost: localhost\r\n").await, 200, "no credentials are required");
+    assert_eq!(
+        fixture.status(&format!("GET /login HTTP/1.1\r\nHost: localhost\r\n{}", basic("alice", "guess"))).await,
+        401
+    );
+    assert_eq!(
+        fixture.status(&format!("GET /cluster HTTP/1.1\r\nHost: localhost\r\n{}", basic("alice", "a-secret"))).await,
+        200
+    );
 
     let cluster = fixture.running.broker().cluster();
     let store = async |password: &str| {
@@ -320,7 +346,13 @@ async fn basic_auth_uses_the_same_accounts_as_sasl() {
     store("first").await;
     let get_as_bob = async |path: &str, password: &str| {
         fixture
-            .send(&format!("GET {path} HTTP/1.1\r\nConnection: close\r\n{}\r\n", basic("bob", password)), usize::MAX)
+            .send(
+                &format!(
+                    "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{}\r\n",
+                    basic("bob", password)
+                ),
+                usize::MAX,
+            )
             .await
     };
     for _ in 0..2 {
@@ -344,10 +376,14 @@ const FLOOD_CONNECTIONS: usize = 2 * *super::CONNECTIONS_RANGE.start();
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_or_password_guessing_clients_do_not_block_others() {
     let fixture = Fixture::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;
-    let guess = format!("GET /login HTTP/1.1\r\n{}\r\n", basic("alice", "guess"));
-    for partial in
-        ["", "GET /", "POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", &guess, "GET /endless HTTP/1.1\r\n\r\n"]
-    {
+    let guess = format!("GET /login HTTP/1.1\r\nHost: localhost\r\n{}\r\n", basic("alice", "guess"));
+    for partial in [
+        "",
+        "GET /",
+        "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\nx",
+        &guess,
+        "GET /endless HTTP/1.1\r\nHost: localhost\r\n\r\n",
+    ] {
         let mut connections = Vec::new();
         for _ in 0..FLOOD_CONNECTIONS {
             let mut stream = timeout(TIMEOUT, fixture.connect()).await.unwrap();
@@ -356,7 +392,11 @@ async fn slow_or_password_guessing_clients_do_not_block_others() {
             let _ = stream.write_all(partial.as_bytes()).await;
             connections.push(stream);
         }
-        let response = timeout(TIMEOUT, fixture.send("GET / HTTP/1.1\r\nConnection: close\r\n\r\n", usize::MAX)).await;
+        let response = timeout(
+            TIMEOUT,
+            fixture.send("GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", usize::MAX),
+        )
+        .await;
         assert!(response.unwrap().starts_with("HTTP/1.1 200 "), "{partial}");
         assert!(connections.len() == FLOOD_CONNECTIONS);
     }

@@ -57,7 +57,7 @@ async fn https_shares_certificate_and_users_with_kafka_listeners() {
     assert_eq!((status("/api/topics", ""), status("/api/topics", &basic_auth_header(USER, "guess"))), (401, 401));
     assert_eq!(status("/api/topics", &basic_auth_header(USER, PASSWORD)), 200);
     let mut plaintext = TcpStream::connect(fixture.http_address()).unwrap();
-    plaintext.write_all(b"GET /livez HTTP/1.1\r\n\r\n").unwrap();
+    plaintext.write_all(b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     let mut response = String::new();
     // The response may be followed by a connection reset.
     let _ = plaintext.read_to_string(&mut response);
@@ -93,7 +93,7 @@ async fn https_generates_certificate_without_keystore() {
             .await;
     let ca = fixture.dir.path().join("data/certificates/ca.pem");
     assert_eq!(
-        https_request(&fixture, &ca, None, "GET /version HTTP/1.1\r\n").unwrap().0,
+        https_request(&fixture, &ca, None, "GET /version HTTP/1.1\r\nHost: localhost\r\n").unwrap().0,
         200,
         "the Kafka listener is unauthenticated too"
     );
@@ -127,7 +127,12 @@ async fn https_authenticates_client_certificates_and_reloads_its_own() {
     ])
     .await;
     let metrics = |ca: &str, client_keystore: Option<&str>| {
-        https_request(&fixture, &file(ca), client_keystore.map(file).as_deref(), "GET /metrics HTTP/1.1\r\n")
+        https_request(
+            &fixture,
+            &file(ca),
+            client_keystore.map(file).as_deref(),
+            "GET /metrics HTTP/1.1\r\nHost: localhost\r\n",
+        )
     };
     assert_eq!(metrics("ca.pem", Some("ann.pem")).unwrap().0, 200);
     assert_eq!(metrics("ca.pem", None).unwrap().0, 401);
@@ -166,7 +171,7 @@ async fn https_uses_kafka_listener_truststore_and_principal_rules() {
     for broker_truststore in [&[][..], &["ssl.truststore.location="]] {
         let fixture = Fixture::start(&[&settings, broker_truststore].concat()).await;
         let status = |dir: &Path| {
-            let request = "GET /metrics HTTP/1.1\r\n";
+            let request = "GET /metrics HTTP/1.1\r\nHost: localhost\r\n";
             https_request(&fixture, &fixture.dir.path().join("ca.pem"), Some(&dir.join("own.pem")), request)
                 .ok()
                 .map(|(status, _)| status)

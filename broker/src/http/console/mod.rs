@@ -154,7 +154,31 @@ pub(super) async fn handle(health: &Arc<Health>, request: &Request) -> HttpRespo
     }
     match Box::pin(route(health, &broker, request, path)).await {
         Ok(response) => response,
+        Err(api_error) if api_error.status == 405 => {
+            HttpResponse::from(api_error).with_header("Allow", allowed_methods(path))
+        }
         Err(api_error) => api_error.into(),
+    }
+}
+
+/// The methods of the routes in [`route`] and [`route_admin`] that have this path.
+fn allowed_methods(path: &str) -> &'static str {
+    let segments = parse_target(path, "").map(|(segments, _)| segments).unwrap_or_default();
+    match segments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["cluster" | "me" | "reassignments" | "lag" | "groups" | "users" | "connectors" | "snippets"]
+        | ["brokers", _, "settings"]
+        | ["topics", _, "groups" | "schemas"]
+        | ["groups", _, "history"]
+        | ["acls", "check"] => "GET, HEAD",
+        ["topics"] => "GET, HEAD, POST",
+        ["topics" | "groups", _] => "GET, HEAD, DELETE",
+        ["topics", _, "messages"] | ["acls"] => "GET, HEAD, POST, DELETE",
+        ["topics", _, "partitions" | "replicas"] | ["connectors", _, _, ..] => "POST",
+        ["topics", _, "settings"] => "PATCH",
+        ["groups", _, "offsets"] => "POST, DELETE",
+        ["users", _] => "PUT, DELETE",
+        ["quotas"] => "GET, HEAD, PUT",
+        _ => "",
     }
 }
 
@@ -255,6 +279,5 @@ async fn proxy_to_registry(broker: &Arc<Broker>, request: &Request, path: &str) 
         accepts_unknown_properties: true,
         body: body.to_owned(),
     };
-    let response = broker.schema_registry().handle(&registry_request, request.client.caller()).await;
-    HttpResponse::new(response.status, response.content_type, response.body)
+    super::registry_routes::call_registry(broker, registry_request, request.client.caller()).await
 }
