@@ -1,7 +1,8 @@
 //! A broker with a memory limit of 64 MiB, whose peak memory is sampled, and a blocking client for it.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,8 +16,11 @@ use protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetComm
 use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{CreateTopicsRequest, OffsetCommitRequest, ProduceRequest};
 use protocol::wire::Decoder;
+use test_support::binary_under_test::ottla;
 use test_support::broker_process::BrokerProcess;
 use test_support::http_client::send;
+
+use crate::cgroup::Cgroup;
 
 pub(crate) const MIB: usize = 1 << 20;
 const LIMIT_BYTES: u64 = 64 << 20;
@@ -28,26 +32,44 @@ pub(crate) const AUTHORIZER_SETTINGS: [&str; 2] =
 pub(crate) struct LimitedBroker {
     pub(crate) process: BrokerProcess,
     peak_bytes: Arc<AtomicU64>,
+    /// Declared last, so that it is removed after the broker has stopped.
+    cgroup: Option<Cgroup>,
 }
 
 impl LimitedBroker {
     pub(crate) fn start(settings: &[&str]) -> LimitedBroker {
         let common =
             ["ottla.memory.limit=64MiB", "offsets.topic.num.partitions=2", "group.initial.rebalance.delay.ms=0"];
-        LimitedBroker::watch(BrokerProcess::start(&[&common, settings].concat()))
+        let cgroup = Cgroup::create(LIMIT_BYTES);
+        if cgroup.is_none() {
+            eprintln!("cannot create a cgroup, so only the sampled memory is checked");
+        }
+        let command = cgroup.as_ref().map_or_else(ottla, Cgroup::ottla);
+        let process = BrokerProcess::start_with_command(command, &[&common, settings].concat());
+        LimitedBroker { peak_bytes: sample_peak(process.pid()), process, cgroup }
     }
 
+    /// Samples a broker that runs outside a cgroup.
     pub(crate) fn watch(process: BrokerProcess) -> LimitedBroker {
-        let peak_bytes = Arc::new(AtomicU64::new(0));
-        let (peak, path) = (Arc::downgrade(&peak_bytes), format!("/proc/{}/status", process.pid()));
-        std::thread::spawn(move || {
-            while let Some((peak, status)) = peak.upgrade().zip(std::fs::read_to_string(&path).ok()) {
-                let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.strip_suffix("kB"));
-                peak.fetch_max(kib.map_or(0, |kib| kib.trim().parse::<u64>().unwrap() << 10), Ordering::Relaxed);
-                std::thread::sleep(Duration::from_millis(2));
-            }
-        });
-        LimitedBroker { process, peak_bytes }
+        LimitedBroker { peak_bytes: sample_peak(process.pid()), process, cgroup: None }
+    }
+
+    /// Restarts the broker in its cgroup.
+    pub(crate) fn restart_with(self, settings: &[&str]) -> LimitedBroker {
+        let process = self.process.restart_with(settings);
+        LimitedBroker { peak_bytes: sample_peak(process.pid()), process, cgroup: self.cgroup }
+    }
+
+    /// Runs a tool beside the broker, as `kubectl exec` does. Returns the number of lines that it printed, and its peak
+    /// anonymous memory.
+    pub(crate) fn run_tool(&self, line: &str) -> (usize, u64) {
+        let mut command = self.cgroup.as_ref().map_or_else(ottla, Cgroup::ottla);
+        command.args(line.split(' ')).args(["--bootstrap-server", &self.process.address]);
+        let mut tool = command.stdout(Stdio::piped()).spawn().unwrap();
+        let peak_bytes = sample_peak(tool.id());
+        let lines = BufReader::new(tool.stdout.take().unwrap()).split(b'\n').count();
+        assert!(tool.wait().unwrap().success(), "{line}");
+        (lines, peak_bytes.load(Ordering::Relaxed))
     }
 
     /// Asserts that the broker has stayed within its limit since the last call.
@@ -68,6 +90,20 @@ impl LimitedBroker {
         assert_eq!(response.status, 200, "{path}: {}", response.body);
         response.body
     }
+}
+
+/// Samples a process's anonymous memory for as long as the result is kept.
+fn sample_peak(pid: u32) -> Arc<AtomicU64> {
+    let peak_bytes = Arc::new(AtomicU64::new(0));
+    let (peak, path) = (Arc::downgrade(&peak_bytes), format!("/proc/{pid}/status"));
+    std::thread::spawn(move || {
+        while let Some((peak, status)) = peak.upgrade().zip(std::fs::read_to_string(&path).ok()) {
+            let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.strip_suffix("kB"));
+            peak.fetch_max(kib.map_or(0, |kib| kib.trim().parse::<u64>().unwrap() << 10), Ordering::Relaxed);
+            std::thread::sleep(Duration::from_millis(2));
+        }
+    });
+    peak_bytes
 }
 
 pub(crate) struct BlockingClient(pub(crate) TcpStream);

@@ -84,7 +84,7 @@ fn offsets_are_limited_by_bytes_and_all_of_them_load_under_a_lower_limit() {
     in_parallel(8, || assert_complete(&broker));
     broker.assert_within_limit("OffsetFetch of everything");
 
-    let broker = LimitedBroker::watch(broker.process.restart_with(&["ottla.memory.limit=32MiB"]));
+    let broker = broker.restart_with(&["ottla.memory.limit=32MiB"]);
     assert_complete(&broker);
     let mut client = broker.connect();
     assert!(all_ok(&client.commit("g1", "t", 0..200, &metadata)));
