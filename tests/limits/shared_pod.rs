@@ -17,12 +17,10 @@ fn batch(codec: Codec, records: usize, value_bytes: usize) -> Bytes {
     batch.build().freeze()
 }
 
-/// Sends a request on a new connection, and reads nothing of its response once that has begun to arrive.
+/// Sends a request on a new connection, and does not read its response.
 fn stall(broker: &LimitedBroker, send: impl FnOnce(&mut BlockingClient)) -> BlockingClient {
     let mut client = broker.connect();
-    rustix::net::sockopt::set_socket_recv_buffer_size(&client.0, 16 << 10).unwrap();
     send(&mut client);
-    client.0.peek(&mut [0]).unwrap();
     client
 }
 
@@ -84,6 +82,7 @@ fn slow_readers_of_large_batches_fit_beside_a_backup_and_a_tool() {
     };
     let consumers: Vec<_> =
         (0..600).map(|consumer| stall(&broker, |client| client.write(&fetch(consumer), 12))).collect();
+    members.iter().chain(&consumers).for_each(|client| assert_eq!(client.0.peek(&mut [0]).unwrap(), 1));
     assert_eq!(broker.run_tool("kafka-console-consumer --topic large --from-beginning --max-messages 20").0, 20);
     broker.run_tool("backup now");
     broker.assert_within_limit("slow readers");

@@ -47,3 +47,19 @@ impl MarkerQueues {
         self.completing.add(-1);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn queues_count_what_waits() {
+        let queues = MarkerQueues::default();
+        for (producer_id, leaderless_partitions, total) in [(1, 2, 2), (2, 3, 5), (1, 1, 4), (2, 0, 1)] {
+            queues.on_attempt(producer_id, leaderless_partitions);
+            assert_eq!(queues.leaderless_markers(), total);
+        }
+        queues.while_completing(async { assert_eq!(queues.completing_transactions(), 1) }).await;
+        assert_eq!(queues.completing_transactions(), 0);
+    }
+}

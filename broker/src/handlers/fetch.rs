@@ -425,7 +425,7 @@ async fn read_within_budget(
     limits: ReadLimits,
 ) -> (Vec<PartitionRead>, usize) {
     let memory = context.broker.memory();
-    let mut reads = read_all_partitions(targets, resolved, limits, &memory.fetches).await;
+    let mut reads = read_all_partitions(targets, resolved, limits, memory).await;
     let readable_bytes = readable_bytes(&reads);
     let bytes = held_bytes(&reads);
     if (bytes <= IMMEDIATE_MAX_BYTES || !memory.is_near_limit(bytes)) && charge_until_sent(&mut reads, &memory.fetches)
@@ -435,8 +435,7 @@ async fn read_within_budget(
     // Slow consumers have used up the memory budget for Fetch responses. Read only one batch, and count it against the
     // general budget for responses instead.
     drop(reads);
-    let mut reads =
-        read_all_partitions(targets, resolve(), ReadLimits { total_bytes: 0, ..limits }, &memory.fetches).await;
+    let mut reads = read_all_partitions(targets, resolve(), ReadLimits { total_bytes: 0, ..limits }, memory).await;
     for slice in reads.iter_mut().map(|reads| &mut reads.slice).filter(|slice| slice.held_bytes > UNCHARGED_BYTES) {
         // If the records fit neither in memory nor in a temporary file on disk, respond without them; the consumer then
         // fetches again.

@@ -25,6 +25,8 @@ use protocol::records::{Batch, RecordSet};
 use storage::spill::{self, DecompressError, SpillFile};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
+use tokio::task::{JoinError, spawn_blocking};
+use tokio::time::timeout;
 
 pub(crate) use budget::{ByteBudget, BytePermit};
 use resident::ResidentMemory;
@@ -44,6 +46,12 @@ const REQUEST_RETRY_BACKOFF: Duration = Duration::from_millis(2);
 /// a stalled disk blocks every one of them.
 const REQUEST_SPILL_THREADS: usize = 4;
 const RESPONSE_SPILL_THREADS: usize = 16;
+
+/// What one read from disk may take until it is charged: its pages, its read-ahead and a copy. It is generous, because
+/// reads that evict each other's pages end up as copies.
+const DISK_READ_BYTES: usize = 32 << 20;
+/// After this long a read gives up its turn, so that a stalled disk does not hold up reads from other disks.
+const DISK_READ_TURN: Duration = Duration::from_secs(1);
 
 /// The size of each budget.
 #[derive(Clone, Copy, Debug)]
@@ -70,13 +78,15 @@ pub(crate) struct Memory {
     pub(crate) requests: Arc<ByteBudget>,
     pub(crate) fetches: Arc<ByteBudget>,
     pub(crate) responses: Arc<ByteBudget>,
-    /// For the encrypted output that waits for slow readers. It is as large as `responses`.
-    pub(crate) tls_output: Arc<ByteBudget>,
+    /// For what the kernel holds of large responses (`server/socket_budget.rs`). `None` without a memory limit.
+    pub(crate) sockets: Option<Arc<ByteBudget>>,
     pub(crate) pending: Arc<ByteBudget>,
     pub(crate) work: Arc<ByteBudget>,
     pub(crate) state: Arc<StateBudget>,
     pub(crate) request_spills: Semaphore,
     response_spills: Semaphore,
+    /// The turns to read records from disk. `None` without a memory limit.
+    disk_reads: Option<Semaphore>,
     /// Whether the last request that waited for memory from `requests` timed out. If so, stalled connections are
     /// holding that memory, and it is pointless for later requests to wait.
     is_request_budget_stuck: AtomicBool,
@@ -91,12 +101,13 @@ impl Memory {
             requests: ByteBudget::new(sizes.request_bytes),
             fetches: ByteBudget::new(sizes.fetch_bytes),
             responses: ByteBudget::new(sizes.response_bytes),
-            tls_output: ByteBudget::new(sizes.response_bytes),
+            sockets: sizes.limit_bytes.map(|limit_bytes| ByteBudget::new(limit_bytes / 4)),
             pending: ByteBudget::new(sizes.pending_bytes),
             work: ByteBudget::new(sizes.work_bytes),
             state: StateBudget::new(sizes.state_bytes),
             request_spills: Semaphore::new(REQUEST_SPILL_THREADS),
             response_spills: Semaphore::new(RESPONSE_SPILL_THREADS),
+            disk_reads: sizes.limit_bytes.map(|limit_bytes| Semaphore::new((limit_bytes / DISK_READ_BYTES).max(2))),
             is_request_budget_stuck: AtomicBool::new(false),
             resident: sizes.limit_bytes.map(ResidentMemory::new),
             sizes,
@@ -215,6 +226,24 @@ impl Memory {
         buffer.shrink_to_fit();
         let heap_bytes = buffer.len();
         Ok(self.charge_or_spill(vec![buffer.into()], heap_bytes)?.pop().unwrap_or_default())
+    }
+
+    /// Reads records for a response on a blocking thread. Under a memory limit, only a few such reads run at a time.
+    ///
+    /// # Errors
+    /// If `read` panics.
+    pub(crate) async fn read_from_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        let Some(turns) = &self.disk_reads else { return spawn_blocking(read).await };
+        let turn = turns.acquire().await;
+        let mut reading = spawn_blocking(read);
+        if let Ok(result) = timeout(DISK_READ_TURN, &mut reading).await {
+            return result;
+        }
+        drop(turn);
+        reading.await
     }
 
     pub(crate) fn spill_dir(&self) -> &Path {

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::Partition;
 use super::TieredRead;
 use crate::clock::wall_ms;
-use crate::memory::{ByteBudget, BytePermit};
+use crate::memory::{ByteBudget, BytePermit, Memory};
 
 /// Limits concurrent timestamp lookups. Each may decompress a batch, which takes a few megabytes.
 static TIMESTAMP_LOOKUPS: Semaphore = Semaphore::const_new(3);
@@ -124,21 +124,21 @@ fn is_all_in_memory(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
 }
 
 /// Reads the partitions in order until the limit is reached. The first one with records returns at least one whole
-/// batch, regardless of size (KIP-74). Copies from files count against `budget` until this returns, and the read ends
+/// batch, regardless of size (KIP-74). Copies from files count against the budget for fetches until this returns, and the read ends
 /// early if it is used up.
 pub(crate) async fn read_all_partitions(
     targets: &[FetchTarget],
     mut reads: Vec<PartitionRead>,
     limits: ReadLimits,
-    budget: &Arc<ByteBudget>,
+    memory: &Memory,
 ) -> Vec<PartitionRead> {
     if is_all_in_memory(targets, &reads) && try_read_cached(targets, &mut reads, limits, usize::MAX) {
         return reads;
     }
     // A page fault on cold data or a lookup of aborted transactions may wait for the disk, so neither may happen on an
     // async worker.
-    let (owned, count, mut permit) = (targets.to_vec(), targets.len(), BytePermit::empty(Arc::clone(budget)));
-    let read = tokio::task::spawn_blocking(move || {
+    let (owned, count, mut permit) = (targets.to_vec(), targets.len(), BytePermit::empty(Arc::clone(&memory.fetches)));
+    let read = memory.read_from_disk(move || {
         read_each(&owned, &mut reads, limits, false, |held_bytes| permit.try_grow_to(held_bytes));
         (reads, permit)
     });

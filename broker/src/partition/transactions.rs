@@ -194,7 +194,7 @@ mod tests {
                 &[target(&fixture, offset)],
                 resolve(),
                 limits,
-                &crate::memory::ByteBudget::new(1 << 20),
+                &crate::memory::Memory::for_tests(1 << 20, &std::env::temp_dir()),
             )
             .await;
             let aborted: Vec<i64> = reads[0].slice.aborted.iter().map(|aborted| aborted.first_offset).collect();

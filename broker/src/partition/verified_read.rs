@@ -11,6 +11,7 @@ use storage::{AbortedTransaction, PartitionLog, ReadBatches, ReadError, ScannedB
 
 use super::TieredRead;
 use super::{LogSlice, Partition};
+use crate::memory::Memory;
 
 /// The largest read that is verified on an async worker thread.
 const INLINE_MAX_BYTES: usize = 1 << 20;
@@ -61,6 +62,7 @@ impl Partition {
     pub(crate) async fn read_to_send(
         self: &Arc<Self>,
         request: VerifiedRead,
+        memory: &Memory,
     ) -> Result<(LogSlice, Vec<ScannedBatch>), ErrorCode> {
         if self.needs_tiered_read(request.offsets.start) {
             return scan(self.read_batches(request).await?, true).ok_or(ErrorCode::KAFKA_STORAGE_ERROR);
@@ -69,7 +71,7 @@ impl Partition {
             return Ok(found);
         }
         let partition = Arc::clone(self);
-        let read = tokio::task::spawn_blocking(move || {
+        let read = memory.read_from_disk(move || {
             let slice = partition.read_blocking(&request, PartitionLog::read_zero_copy)?;
             scan(slice, true).map(Ok).unwrap_or_else(|| {
                 // An ordinary read reports the damage, which starts the repair.

@@ -26,6 +26,7 @@ use super::poll_once::now_or_never;
 use super::protocol_mismatch::{ProtocolMismatch, sniff};
 use super::read_half::{ReadError, ReadHalf};
 use super::response_queue::{QueuedResponse, ResponseQueue};
+use super::socket_budget::{BudgetedSocket, unsent_max_bytes};
 use super::socket_writer::{CountedSocket, WriteHalf};
 use super::tls_halves::split;
 use super::tls_handshake::{AcceptedTls, HandshakeFailure, accept_tls};
@@ -107,7 +108,6 @@ async fn serve_tls(
     }
     drop(tls);
     let (reader, writer) = split(stream);
-    let writer = writer.charged_to(&broker.memory().tls_output);
     serve_stream(broker, info, reader, writer, deadline, stop).await;
 }
 
@@ -126,6 +126,7 @@ pub(super) async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
         None => (broker.request_budget(), broker.config().socket_request_max_bytes),
     };
     let mut frames = FrameReader::new(reader, Arc::clone(budget), limit);
+    let writer = BudgetedSocket::new(writer, broker.memory().sockets.as_ref(), unsent_max_bytes(&broker.config()));
     let socket = CountedSocket { socket: writer, traffic: Arc::clone(info.metrics.listener()) };
     let mut responses = ResponseQueue::new(socket, idle).counting_drains(&info.output_drains);
     let served = tokio::select! {

@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::connection;
 use super::connection_stats::CONNECTION_STATS;
+use super::socket_budget::unsent_max_bytes;
 use crate::authn::Authenticator;
 use crate::broker::Broker;
 use crate::config::Listener;
@@ -150,11 +151,7 @@ async fn accept(
         CONNECTION_STATS.accepted.add(1);
         let socket = socket2::SockRef::from(&stream);
         let _ = socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
-        // Apply the configured send buffer size only to unsent data (TCP_NOTSENT_LOWAT). SO_SNDBUF would limit
-        // in-flight data too, which halves the throughput with many consumers.
-        if let Some(bytes) = broker.config().socket_send_buffer_bytes {
-            let _ = socket.set_tcp_notsent_lowat(bytes.saturating_mul(2));
-        }
+        let _ = socket.set_tcp_notsent_lowat(unsent_max_bytes(&broker.config()));
         let broker = Arc::clone(&broker);
         let authenticator = Arc::clone(&authenticator);
         let stop = stop.clone();

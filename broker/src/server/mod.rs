@@ -10,6 +10,7 @@ mod protocol_mismatch;
 mod read_half;
 mod response_queue;
 mod scratch_buffer;
+mod socket_budget;
 mod socket_writer;
 mod spilled_frame;
 mod tls_halves;

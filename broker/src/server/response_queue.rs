@@ -77,6 +77,9 @@ impl<W: WriteHalf> ResponseQueue<W> {
     /// Records the arrival of a request of this size.
     pub(crate) fn on_request(&mut self, bytes: usize) {
         self.request_bytes = self.request_bytes.saturating_add(bytes);
+        if self.out.chunks.is_empty() {
+            self.stream.on_client_reading();
+        }
     }
 
     /// Whether the ready responses may wait for the response to the next request, if that request has already arrived,

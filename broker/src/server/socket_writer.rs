@@ -2,17 +2,21 @@
 
 use std::collections::VecDeque;
 use std::future::{Future, ready};
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use rustix::fs::sendfile;
+use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use socket2::SockRef;
 use storage::{FileLocation, file_location};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
+use tokio::task::spawn_blocking;
 
 use crate::instruments::ListenerTraffic;
 
@@ -29,6 +33,18 @@ pub(crate) trait WriteHalf {
     /// # Errors
     /// A socket or disk error.
     fn send(&mut self, chunks: &VecDeque<Bytes>) -> impl Future<Output = io::Result<usize>> + Send;
+
+    /// As [`WriteHalf::send`] for one chunk in memory, but the kernel appends no later bytes to it. It checks the limit on
+    /// unsent bytes only before it starts a new buffer, which may otherwise grow to 64 KiB.
+    fn send_separately(&mut self, chunks: &VecDeque<Bytes>) -> impl Future<Output = io::Result<usize>> + Send {
+        self.send(chunks)
+    }
+
+    /// Sets how many unsent bytes the kernel queues.
+    fn limit_unsent(&self, _bytes: u32) {}
+
+    /// Reports a request that arrived after all earlier responses were written.
+    fn on_client_reading(&mut self) {}
 
     /// Ends the stream; nothing more is sent.
     fn finish(&mut self) -> impl Future<Output = ()> + Send {
@@ -67,6 +83,17 @@ impl WriteHalf for OwnedWriteHalf {
             }
         }
     }
+
+    async fn send_separately(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
+        let (stream, slices): (&TcpStream, _) =
+            ((*self).as_ref(), [IoSlice::new(chunks.front().map_or(&[], |chunk| chunk))]);
+        stream.async_io(Interest::WRITABLE, || send_to_end_of_record(stream, &slices)).await
+    }
+
+    fn limit_unsent(&self, bytes: u32) {
+        let stream: &TcpStream = self.as_ref();
+        let _ = SockRef::from(stream).set_tcp_notsent_lowat(bytes);
+    }
 }
 
 /// A socket that counts outgoing bytes, before encryption.
@@ -82,9 +109,31 @@ impl<S: WriteHalf + Send> WriteHalf for CountedSocket<S> {
         Ok(sent)
     }
 
+    fn on_client_reading(&mut self) {
+        self.socket.on_client_reading();
+    }
+
     async fn finish(&mut self) {
         self.socket.finish().await;
     }
+}
+
+pub(super) fn send_to_end_of_record(socket: &TcpStream, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+    Ok(sendmsg(socket, slices, &mut SendAncillaryBuffer::default(), SendFlags::EOR | SendFlags::NOSIGNAL)?)
+}
+
+/// Reads the start of a file part into `buffer`. The data is normally still in the page cache; otherwise the
+/// read moves to a blocking thread.
+pub(super) async fn read_file_part(part: FileLocation, mut buffer: Box<[u8]>, length: usize) -> io::Result<Box<[u8]>> {
+    let into = &mut [IoSliceMut::new(&mut buffer[..length])];
+    if preadv2(&*part.file, into, part.position, ReadWriteFlags::NOWAIT) == Ok(length) {
+        return Ok(buffer);
+    }
+    let reading = spawn_blocking(move || {
+        let result = part.file.read_exact_at(&mut buffer[..length], part.position);
+        result.inspect_err(|error| part.report_send_error(error)).map(|()| buffer)
+    });
+    reading.await.map_err(io::Error::other)?
 }
 
 fn send_part(socket: impl AsFd, part: &FileLocation, length: usize) -> io::Result<usize> {

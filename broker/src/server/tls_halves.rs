@@ -5,29 +5,23 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io::{self, IoSliceMut};
-use std::os::unix::fs::FileExt;
+use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use rustix::io::{ReadWriteFlags, preadv2};
-use storage::{FileLocation, file_location};
+use storage::file_location;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::read_half::ReadHalf;
 use super::scratch_buffer::{return_scratch, take_scratch};
-use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf};
+use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf, read_file_part};
 use super::tls_stream::{PIECE_BYTES, TlsStream};
-use crate::memory::{ByteBudget, BytePermit};
 use crate::mutex::lock;
 
-/// The size of a piece while slow readers have used up the budget for full ones. It is part of a connection's fixed cost.
-const SMALL_PIECE_BYTES: usize = 4 << 10;
 /// The timeout for sending close_notify, which the peer may never read.
 const CLOSE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -42,6 +36,12 @@ pub(super) trait RecordStream: Send {
     fn queue(&mut self, data: &[&[u8]]) -> io::Result<()>;
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
     fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
+    /// See [`WriteHalf::send_separately`].
+    fn poll_send_separately(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_send(context)
+    }
+    /// See [`WriteHalf::limit_unsent`].
+    fn limit_unsent(&self, _bytes: u32) {}
 }
 
 impl RecordStream for TlsStream {
@@ -68,6 +68,14 @@ impl RecordStream for TlsStream {
     fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(self).poll_shutdown(context)
     }
+
+    fn poll_send_separately(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        TlsStream::poll_send_separately(self, context)
+    }
+
+    fn limit_unsent(&self, bytes: u32) {
+        TlsStream::limit_unsent(self, bytes);
+    }
 }
 
 /// The stream that the read and write halves share. One task drives both, so the lock is never contended.
@@ -81,14 +89,12 @@ pub(super) struct TlsWriter {
     stream: Shared,
     /// The plaintext size of the data that has been encrypted but not yet fully sent.
     unsent_bytes: usize,
-    /// Covers that data, unless it is a small piece. `None` if the connection's pieces are not limited.
-    permit: Option<BytePermit>,
 }
 
 /// Splits a connection after its handshake.
 pub(super) fn split(stream: impl RecordStream + 'static) -> (TlsReader, TlsWriter) {
     let shared: Shared = Arc::new(Mutex::new(stream));
-    (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, unsent_bytes: 0, permit: None })
+    (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, unsent_bytes: 0 })
 }
 
 impl AsyncRead for TlsReader {
@@ -111,14 +117,22 @@ impl WriteHalf for TlsWriter {
     /// Encrypts and sends a prefix of `chunks`. After cancellation, the next call resumes sending the same prefix.
     async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         if self.unsent_bytes == 0 {
-            let is_small = chunks.iter().map(Bytes::len).sum::<usize>() <= SMALL_PIECE_BYTES;
-            let is_full_size = !is_small && self.permit.as_mut().is_none_or(|permit| permit.try_grow_to(PIECE_BYTES));
-            self.unsent_bytes =
-                self.encrypt(chunks, if is_full_size { PIECE_BYTES } else { SMALL_PIECE_BYTES }).await?;
+            self.unsent_bytes = self.encrypt(chunks).await?;
         }
         poll_fn(|context| lock(&self.stream).poll_send(context)).await?;
-        self.permit.iter_mut().for_each(|permit| permit.shrink_to(0));
         Ok(std::mem::take(&mut self.unsent_bytes))
+    }
+
+    async fn send_separately(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
+        if self.unsent_bytes == 0 {
+            self.unsent_bytes = self.encrypt(chunks).await?;
+        }
+        poll_fn(|context| lock(&self.stream).poll_send_separately(context)).await?;
+        Ok(std::mem::take(&mut self.unsent_bytes))
+    }
+
+    fn limit_unsent(&self, bytes: u32) {
+        lock(&self.stream).limit_unsent(bytes);
     }
 
     async fn finish(&mut self) {
@@ -128,14 +142,9 @@ impl WriteHalf for TlsWriter {
 }
 
 impl TlsWriter {
-    /// Charges the encrypted output to `budget` until the socket has taken it.
-    pub(super) fn charged_to(self, budget: &Arc<ByteBudget>) -> TlsWriter {
-        TlsWriter { permit: Some(BytePermit::empty(Arc::clone(budget))), ..self }
-    }
-
-    async fn encrypt(&self, chunks: &VecDeque<Bytes>, piece_bytes: usize) -> io::Result<usize> {
+    async fn encrypt(&self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         let mut slices: [&[u8]; MAX_SLICES] = [&[]; MAX_SLICES];
-        let (mut count, mut remaining, mut file_part) = (0, piece_bytes, None);
+        let (mut count, mut remaining, mut file_part) = (0, PIECE_BYTES, None);
         for chunk in chunks.iter().take(MAX_SLICES - 1) {
             if remaining > 0 && chunk.len() >= FILE_MIN_BYTES {
                 file_part = file_location(chunk).map(|part| (part, chunk.len().min(remaining)));
@@ -149,27 +158,12 @@ impl TlsWriter {
         }
         let Some((part, length)) = file_part else {
             lock(&self.stream).queue(&slices[..count])?;
-            return Ok(piece_bytes - remaining);
+            return Ok(PIECE_BYTES - remaining);
         };
-        let scratch = read_file_part(part, length).await?;
+        let scratch = read_file_part(part, take_scratch(), length).await?;
         slices[count] = &scratch[..length];
         lock(&self.stream).queue(&slices[..=count])?;
         return_scratch(scratch);
-        Ok(piece_bytes - remaining + length)
+        Ok(PIECE_BYTES - remaining + length)
     }
-}
-
-/// Reads the start of a file part into the scratch buffer. The data is normally still in the page cache; otherwise the
-/// read moves to a blocking thread.
-async fn read_file_part(part: FileLocation, length: usize) -> io::Result<Box<[u8]>> {
-    let mut scratch = take_scratch();
-    let into = &mut [IoSliceMut::new(&mut scratch[..length])];
-    if preadv2(&*part.file, into, part.position, ReadWriteFlags::NOWAIT) == Ok(length) {
-        return Ok(scratch);
-    }
-    let reading = spawn_blocking(move || {
-        let result = part.file.read_exact_at(&mut scratch[..length], part.position);
-        result.inspect_err(|error| part.report_send_error(error)).map(|()| scratch)
-    });
-    reading.await.map_err(io::Error::other)?
 }

@@ -5,9 +5,11 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use security::TlsSession;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
+use super::socket_writer::send_to_end_of_record;
 use super::tls_read_buffer::TlsReadBuffer;
 
 /// The maximum plaintext encrypted at a time. No more is accepted until that piece has been sent.
@@ -70,6 +72,26 @@ impl TlsStream {
             self.session.mark_sent(sent);
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// As `poll_send`, but the kernel appends no later bytes to these.
+    pub(super) fn poll_send_separately(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.session.wants_to_send() {
+            ready!(self.socket.poll_write_ready(context))?;
+            let mut slices = [IoSlice::new(&[]); MAX_RECORDS_PER_WRITE];
+            let count = self.session.outgoing_slices(&mut slices);
+            match self.socket.try_io(Interest::WRITABLE, || send_to_end_of_record(&self.socket, &slices[..count])) {
+                Ok(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                Ok(sent) => self.session.mark_sent(sent),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) => return Poll::Ready(Err(error)),
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    pub(super) fn limit_unsent(&self, bytes: u32) {
+        let _ = SockRef::from(&self.socket).set_tcp_notsent_lowat(bytes);
     }
 
     /// After a read, releases the scratch buffer and sends any TLS messages that the read produced.

@@ -78,7 +78,7 @@ impl ShareLeader {
     ) -> Result<DeliveredRecords, ErrorCode> {
         let _turn = self.read_turn.lock().await;
         let Some(offset) = self.read_offset(request.settings) else { return Ok(DeliveredRecords::default()) };
-        let (slice, batches) = match self.read(self.plan_read(&request, offset)).await {
+        let (slice, batches) = match self.read(self.plan_read(&request, offset), memory).await {
             Err(ErrorCode::OFFSET_OUT_OF_RANGE) if offset < self.partition.log_start_offset() => Default::default(),
             read => read?,
         };
@@ -103,13 +103,13 @@ impl ShareLeader {
         Ok(DeliveredRecords { records, acquired })
     }
 
-    async fn read(&self, planned: VerifiedRead) -> Result<(LogSlice, Vec<ScannedBatch>), ErrorCode> {
-        let (slice, batches) = self.partition.read_to_send(planned.clone()).await?;
+    async fn read(&self, planned: VerifiedRead, memory: &Memory) -> Result<(LogSlice, Vec<ScannedBatch>), ErrorCode> {
+        let (slice, batches) = self.partition.read_to_send(planned.clone(), memory).await?;
         if !batches.is_empty() {
             return Ok((slice, batches));
         }
         // Compaction has removed all the planned offsets, so look for the next batch after them.
-        self.partition.read_to_send(VerifiedRead { offsets: planned.offsets.start..i64::MAX, ..planned }).await
+        self.partition.read_to_send(VerifiedRead { offsets: planned.offsets.start..i64::MAX, ..planned }, memory).await
     }
 
     /// Limits a read to about what the member can acquire, because every byte that is read is also verified.

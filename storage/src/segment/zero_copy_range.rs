@@ -107,10 +107,19 @@ impl Segment {
         if first.exceeds_limit(request) {
             return Ok(Some(BatchRange::empty(first, request)));
         }
-        if first.base_offset >= request.upper_bound || first.size_bytes > request.max_bytes as u64 {
+        if first.base_offset >= request.upper_bound {
             return Ok(None);
         }
-        let limit = first.position.saturating_add(request.max_bytes as u64).min(headers.size);
+        // A batch may only seem too large because its length is damaged, so the next header must confirm where it ends.
+        let end = first.end_position();
+        if first.size_bytes > request.max_bytes as u64
+            && end != headers.size
+            && (end > headers.size
+                || headers.header_at(end)?.is_none_or(|next| next.base_offset != first.last_offset + 1))
+        {
+            return Ok(None);
+        }
+        let limit = first.position.saturating_add(request.max_bytes as u64).max(end).min(headers.size);
         let entry = self.last_offset_entry(disk, self.index_entry_predicate(limit, request.upper_bound))?;
         let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, limit, request)? else {
             return Ok(None);
