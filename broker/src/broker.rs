@@ -52,8 +52,11 @@ impl Broker {
         let config = Arc::clone(&cluster.config());
         let groups = GroupCoordinators::new(Arc::clone(&cluster), clock);
         let transactions = TransactionCoordinators::new(Arc::clone(&cluster), Arc::clone(&groups), clock);
-        let share_partitions =
-            SharePartitions::new(Arc::clone(&cluster), ShareCoordinators::new(Arc::clone(&cluster), clock));
+        let share_partitions = SharePartitions::new(
+            Arc::clone(&cluster),
+            ShareCoordinators::new(Arc::clone(&cluster), clock),
+            Arc::clone(&groups),
+        );
         Broker {
             clock,
             share_sessions: ShareSessions::new(Arc::clone(&share_partitions)),

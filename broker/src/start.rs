@@ -324,7 +324,7 @@ async fn join_cluster(
     broker.transactions().start_existing();
     broker.share_partitions().coordinators().spawn_cleanup();
     tokio::spawn(resume_dead_letters(Arc::clone(broker.share_partitions()), stopped.clone()));
-    tokio::spawn(monitor_queues(Arc::clone(broker.share_partitions()), Arc::clone(broker.groups()), stopped.clone()));
+    tokio::spawn(monitor_queues(Arc::clone(broker.share_partitions()), stopped.clone()));
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
         spawn_cluster_tasks(&broker, &cluster, stopped);

@@ -7,9 +7,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use client::ShareConsumer;
 use fastrand::Rng;
 use protocol::ErrorCode;
 use test_support::binary_under_test::{ottla, ottla_path};
+use test_support::broker_process::DEADLINE;
 use test_support::supervisor::Supervisor;
 use test_support::topics::send_once;
 
@@ -136,6 +138,33 @@ async fn killed_nodes_can_be_upgraded_and_rolled_back_one_at_a_time() {
     }
     workload.finish(&mut nodes).await;
     assert_eq!(nodes.restarts, 0, "no node exits on its own");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+async fn an_upgraded_leader_serves_the_share_groups_of_an_old_coordinator() {
+    let mut nodes = Supervisor::new(3, &previous_binary(), &SETTINGS);
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    nodes.node(1).stop();
+    nodes.node(1).program = PathBuf::from(ottla_path());
+    nodes.node(1).start();
+    nodes.wait_until_healthy().await;
+    let address = nodes.node(1).client_address();
+    let run = |tool: &str, line: &str| {
+        let output = ottla().args([tool, "--bootstrap-server", &address]).args(line.split(' ')).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    run("kafka-topics", "--create --topic jobs --replica-assignment 1:2:3");
+    let cluster = nodes.client().await;
+    let send = async |_: &Supervisor| send_once(&cluster, "jobs", b"job").await.map_err(|error| error.to_string());
+    nodes.wait_until("a record is acknowledged", send).await;
+    // These IDs hash to consecutive partitions of the offsets topic, so each node coordinates one of them.
+    for group_id in ["a", "b", "c"] {
+        run("kafka-configs", &format!("--alter --group {group_id} --add-config share.auto.offset.reset=earliest"));
+        let mut member = ShareConsumer::join(&cluster, group_id, &["jobs".to_owned()]).await.unwrap();
+        assert_eq!(member.poll(1, DEADLINE).await.unwrap().len(), 1, "group {group_id}");
+    }
 }
 
 /// Starts a stopped node with `program`, and waits until it is back in sync.

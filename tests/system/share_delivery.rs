@@ -106,6 +106,11 @@ async fn a_group_reads_more_partitions_than_can_be_loaded_and_is_refused_beyond_
     }
     assert_eq!(code, ErrorCode::GROUP_MAX_SIZE_REACHED);
     broker.await_line(&["failed to save a share group's start offsets", "ottla.memory.limit"]);
+    // The saved state has taken all room for new groups, but the members of an existing one are still served.
+    consumer.close().await.unwrap();
+    let mut consumer = subscribe(&broker, "wide", "wide").await;
+    produce_to_each(&broker, "wide", [1]).await;
+    assert_eq!(accept(&mut consumer, 1).await, [(1, 0)].into());
     run(&broker, &format!("group delete {}", member.group_id)).unwrap();
 }
 

@@ -10,6 +10,8 @@ use crate::{paths, process};
 const RELEASES: [&str; 2] = ["f23ee41ebe1c768980eb072c47a48383d96b35b0", "d704c5d80ca254187ac4b77bc9fa71cdeb130e54"];
 /// Needs a release with an older metadata version than this tree's, which only the oldest has.
 const FINALIZATION_TEST: &str = "an_upgrade_can_be_rolled_back_until_it_is_finalized";
+/// Needs a release with share groups, which the oldest lacks.
+const SHARE_GROUPS_TEST: &str = "an_upgraded_leader_serves_the_share_groups_of_an_old_coordinator";
 /// Environment variable through which the tests get the release's binary.
 const PREVIOUS_BIN: &str = "OTTLA_PREVIOUS_BIN";
 
@@ -34,9 +36,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         // Select the whole workspace, as every other check does, so that nothing is compiled again.
         cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "--test", "released"]);
         cargo.args(["--", "--ignored", "upgrade::", "rollback::"]);
-        if release != RELEASES[0] {
-            cargo.args(["--skip", FINALIZATION_TEST]);
-        }
+        cargo.args(["--skip", if release == RELEASES[0] { SHARE_GROUPS_TEST } else { FINALIZATION_TEST }]);
         run_checked(cargo.envs(process::CLIPPY_ENV).env(PREVIOUS_BIN, previous).current_dir(paths::root()))?;
     }
     Ok(())

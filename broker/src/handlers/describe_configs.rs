@@ -24,7 +24,7 @@ type DescribeResult = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
 pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let may_describe = || context.authorize_quietly(Operation::DescribeConfigs, Resource::CLUSTER);
     if request.resources.iter().any(requests_warnings) && may_describe() {
-        context.broker.share_partitions().refresh_monitor(context.broker.groups()).await;
+        context.broker.share_partitions().refresh_monitor().await;
     }
     let (with_synonyms, with_docs) = (request.include_synonyms, request.include_documentation);
     let results = request.resources.into_iter().map(|resource| {

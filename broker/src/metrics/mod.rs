@@ -69,7 +69,7 @@ pub(crate) async fn scrape(health: &Arc<Health>, set: MetricSet) -> mpsc::Receiv
     let permit = SCRAPE_PERMITS.acquire().await.expect("the semaphore is never closed");
     let (groups, transactions) = match health.broker() {
         Some(broker) => {
-            let queues = broker.share_partitions().refresh_monitor(broker.groups());
+            let queues = broker.share_partitions().refresh_monitor();
             let (groups, transactions, ()) =
                 tokio::join!(group_snapshot::collect(&broker), transactions::collect(&broker), queues);
             (groups, transactions)

@@ -5,8 +5,8 @@
 //! of the `state` crate, reads the log (`delivery.rs`), and has a task that expires locks and saves progress
 //! (`persistence.rs`), and writes undeliverable records to the group's dead-letter queue (`dead_letters/`).
 //!
-//! A group's coordinator saves its start offsets (`start_offsets.rs`) and watches its progress (`monitor.rs`). Nothing
-//! runs or takes memory until share groups are used.
+//! A group's coordinator saves its start offsets (`start_offsets.rs`) and watches its progress (`monitor.rs`). A leader
+//! that finds none asks it (`unsaved_start.rs`). Nothing runs or takes memory until share groups are used.
 
 mod dead_letters;
 mod delivery;
@@ -20,6 +20,7 @@ mod registry;
 mod session;
 mod session_partition;
 mod start_offsets;
+mod unsaved_start;
 
 pub(crate) use dead_letters::{DeadLetterCounts, append_dead_letters, resume_dead_letters};
 pub(crate) use delivery::{DeliveredRecords, DeliveryRequest};

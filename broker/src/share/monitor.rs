@@ -86,11 +86,11 @@ impl QueueMonitor {
 
 impl SharePartitions {
     /// Checks the groups now if that is quick. Otherwise the results of the periodic check stand.
-    pub(crate) async fn refresh_monitor(&self, groups: &GroupCoordinators) {
+    pub(crate) async fn refresh_monitor(&self) {
         let refresh = async {
             let last_duration = self.monitor.checking.lock().await;
             if *last_duration < QUICK_CHECK {
-                check_all(self, groups).await;
+                check_all(self).await;
             }
         };
         if self.cluster.image().topic(SHARE_STATE_TOPIC).is_some() {
@@ -119,17 +119,13 @@ impl SharePartitions {
 }
 
 /// Sleeps until share groups are used, and then checks them periodically until `stop` changes.
-pub(crate) async fn monitor_queues(
-    registry: Arc<SharePartitions>,
-    groups: Arc<GroupCoordinators>,
-    mut stop: watch::Receiver<bool>,
-) {
+pub(crate) async fn monitor_queues(registry: Arc<SharePartitions>, mut stop: watch::Receiver<bool>) {
     let mut images = registry.cluster.applied_images();
     let work = async {
         while images.wait_for(|image| image.topic(SHARE_STATE_TOPIC).is_some()).await.is_ok() {
             let mut duration = registry.monitor.checking.lock().await;
             let started = Instant::now();
-            Box::pin(check_all(&registry, &groups)).await;
+            Box::pin(check_all(&registry)).await;
             *duration = started.elapsed();
             // A check that is slow because a broker is down must not delay the next one by minutes.
             let pause = (*duration * PAUSE_FACTOR).clamp(CHECK_INTERVAL, 6 * CHECK_INTERVAL);
@@ -143,12 +139,12 @@ pub(crate) async fn monitor_queues(
     }
 }
 
-async fn check_all(registry: &SharePartitions, groups: &GroupCoordinators) {
-    let Ok(group_ids) = timeout(GROUP_TIMEOUT, list(groups)).await else { return };
+async fn check_all(registry: &SharePartitions) {
+    let Ok(group_ids) = timeout(GROUP_TIMEOUT, list(&registry.groups)).await else { return };
     lock(&registry.monitor.groups).retain(|group_id, _| group_ids.binary_search(group_id).is_ok());
     for group_id in group_ids {
         // A group that cannot be checked keeps its last status.
-        let _ = timeout(GROUP_TIMEOUT, check(registry, groups, &group_id)).await;
+        let _ = timeout(GROUP_TIMEOUT, check(registry, &group_id)).await;
     }
 }
 
@@ -165,8 +161,8 @@ async fn list(groups: &GroupCoordinators) -> Vec<String> {
     group_ids
 }
 
-async fn check(registry: &SharePartitions, groups: &GroupCoordinators, group_id: &str) {
-    let Ok(group) = groups.operate_share_group(group_id, ShareGroupOperation::Describe).await else { return };
+async fn check(registry: &SharePartitions, group_id: &str) {
+    let Ok(group) = registry.groups.operate_share_group(group_id, ShareGroupOperation::Describe).await else { return };
     let image = registry.cluster.image();
     let topics = group.topics.keys().filter_map(|topic_id| image.topic_by_id(*topic_id));
     let (keys, names): (Vec<PartitionKey>, Vec<&Arc<str>>) = topics
@@ -178,7 +174,7 @@ async fn check(registry: &SharePartitions, groups: &GroupCoordinators, group_id:
         .any(|(key, found)| found.as_ref().is_ok_and(|found| !found.is_saved) && group.has_started(key.0, key.1))
     {
         // The member joined while its group's offsets were being deleted. If this fails, the next check repeats it.
-        let _ = groups.operate_share_group(group_id, ShareGroupOperation::CheckStartOffsets).await;
+        let _ = registry.groups.operate_share_group(group_id, ShareGroupOperation::CheckStartOffsets).await;
     }
 
     let mut statuses = lock(&registry.monitor.groups);

@@ -14,6 +14,7 @@ use super::dead_letters;
 use super::leader::ShareLeader;
 use super::log_offsets::local_offset;
 use super::registry::SharePartitions;
+use super::unsaved_start::{self, NOT_ASSIGNED};
 use crate::clock::sleep_until_some;
 use crate::config::OffsetReset;
 use crate::mutex::lock;
@@ -50,10 +51,9 @@ async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
         let is_new_error = lock(&leader.state).load_error.replace(error) != Some(error);
         if is_new_error {
             let remedy = match error {
-                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
-                    "the group has no start offset there; its members must join it before they fetch"
-                }
-                _ => "check the leaders and ISR of __share_group_state",
+                NOT_ASSIGNED => "the group has no start offset there; its members must join it before they fetch",
+                ErrorCode::POLICY_VIOLATION => "raise ottla.memory.limit, or delete unused share groups",
+                _ => "check the leaders and ISR of __share_group_state and __consumer_offsets",
             };
             warn!(group, %partition, %error, "failed to load a share partition; retrying; {remedy}");
             leader.waiters.wake_all();
@@ -63,8 +63,7 @@ async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
     None
 }
 
-/// Fences earlier leaders and returns the saved state. Only the group's coordinator creates a share partition, because
-/// state that the group does not list could not be deleted.
+/// Fences earlier leaders and returns the saved state.
 async fn take_over(
     registry: &SharePartitions,
     leader: &ShareLeader,
@@ -79,11 +78,18 @@ async fn take_over(
         Err(ErrorCode::FENCED_STATE_EPOCH) => {}
         loaded => return loaded,
     }
-    let has_members = lock(&leader.state).leases > 0;
-    if !has_members || !registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?.exists() {
-        return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    // A load that only resumes dead-letter writes must not recreate the state of a group that was just deleted.
+    if lock(&leader.state).leases == 0 {
+        return Err(NOT_ASSIGNED);
     }
-    load(local_offset(&leader.partition, reset).await?).await
+    let start_offset = match registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?.exists() {
+        true => None,
+        false => Box::pin(unsaved_start::find(registry, &leader.key)).await?,
+    };
+    match start_offset {
+        Some(start_offset) => load(start_offset).await,
+        None => load(local_offset(&leader.partition, reset).await?).await,
+    }
 }
 
 async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {

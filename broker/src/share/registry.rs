@@ -22,7 +22,7 @@ use super::persistence;
 use super::start_offsets::StartTurns;
 use crate::cluster::Cluster;
 use crate::config::ShareGroupSettings;
-use crate::coordinator::ShareCoordinators;
+use crate::coordinator::{GroupCoordinators, ShareCoordinators};
 use crate::memory::StateKind;
 use crate::mutex::lock;
 use crate::partition::PartitionKey;
@@ -31,6 +31,7 @@ use crate::partition::PartitionKey;
 pub(crate) struct SharePartitions {
     pub(super) cluster: Arc<Cluster>,
     pub(super) coordinators: Arc<ShareCoordinators>,
+    pub(super) groups: Arc<GroupCoordinators>,
     pub(super) dead_letters: DeadLetterQueues,
     pub(super) start_turns: StartTurns,
     pub(crate) monitor: QueueMonitor,
@@ -77,11 +78,16 @@ impl Drop for SharePartitionLease {
 }
 
 impl SharePartitions {
-    pub(crate) fn new(cluster: Arc<Cluster>, coordinators: Arc<ShareCoordinators>) -> Arc<SharePartitions> {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        coordinators: Arc<ShareCoordinators>,
+        groups: Arc<GroupCoordinators>,
+    ) -> Arc<SharePartitions> {
         let (dead_letters, start_turns, monitor, loaded, acknowledged, expired_locks) = Default::default();
         Arc::new(SharePartitions {
             cluster,
             coordinators,
+            groups,
             dead_letters,
             start_turns,
             monitor,
@@ -123,6 +129,11 @@ impl SharePartitions {
         }
         tokio::spawn(persistence::run(Arc::clone(self), leader));
         Ok(Some(lease))
+    }
+
+    /// How many share partitions that have records, or are loading, one fetch uses at a time.
+    pub(super) fn busy_max(&self) -> usize {
+        (self.cluster.memory().state.limit_bytes() / 32 / SHARE_PARTITION_BYTES).clamp(1, 128)
     }
 
     /// Whether sessions must give up the share partitions that they do not need right now.

@@ -240,7 +240,10 @@ impl ShareSession {
     fn reserve(&self, partitions: usize) -> Result<(), ErrorCode> {
         let bytes = SESSION_BYTES + 2 * (self.group_id.len() + self.member_id.len()) + partitions * PARTITION_BYTES;
         let headroom = self.account.headroom();
-        if bytes.saturating_sub(self.account.bytes()) > headroom.new_bytes || bytes > headroom.group_max_bytes {
+        // Saved state may have used all room for new entries. The members that would consume it get half of the reserve.
+        let reserve_bytes = self.registry.cluster.memory().state.limit_bytes() / 16;
+        let room_bytes = headroom.new_bytes.max(headroom.existing_bytes.saturating_sub(reserve_bytes));
+        if bytes.saturating_sub(self.account.bytes()) > room_bytes || bytes > headroom.group_max_bytes {
             self.account.log_rejection();
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
         }

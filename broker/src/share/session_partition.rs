@@ -12,12 +12,11 @@ use state::share::SharePartitionKey;
 use tokio::time::Instant;
 
 use super::registry::{SharePartitionLease, SharePartitions};
+use super::unsaved_start::NOT_ASSIGNED;
 use crate::config::ShareGroupSettings;
 use crate::mutex::lock;
 use crate::partition::{FetchWaiter, Partition};
 
-/// How many share partitions that have records, or are loading, one pass needs at most.
-const BUSY_MAX: usize = 128;
 /// When to look again at a partition whose records may become available without an append.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -83,8 +82,9 @@ impl SessionPartition {
             return Ok(None);
         }
         self.idle = None;
+        let busy_max = registry.busy_max();
         let lease = match held.filter(|lease| lease.is_current(&partition)) {
-            None if pass.busy < BUSY_MAX => registry.lease(key())?.map(Arc::new),
+            None if pass.busy < busy_max => registry.lease(key())?.map(Arc::new),
             held => held,
         };
         let Some(lease) = lease else {
@@ -100,7 +100,7 @@ impl SessionPartition {
         let is_loading = start_offset.is_none() && load_error.is_none();
         let is_busy = is_loading || lease.read_offset(pass.settings).is_some();
         pass.busy += usize::from(is_busy);
-        if is_busy && pass.busy <= BUSY_MAX || !registry.is_crowded() {
+        if is_busy && pass.busy <= busy_max || !registry.is_crowded() {
             self.lease = Some(Arc::clone(&lease));
         } else if !is_busy {
             let is_finished = start_offset.is_some_and(|start_offset| start_offset >= high_watermark);
@@ -109,7 +109,7 @@ impl SessionPartition {
             pass.is_complete &= is_finished;
         }
         match load_error {
-            Some(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Err(code),
+            Some(NOT_ASSIGNED) => Err(NOT_ASSIGNED),
             _ => Ok(is_busy.then_some(lease)),
         }
     }

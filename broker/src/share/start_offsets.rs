@@ -16,7 +16,6 @@ use tracing::warn;
 
 use super::log_offsets::offsets;
 use super::registry::SharePartitions;
-use crate::coordinator::GroupCoordinators;
 use crate::partition::PartitionKey;
 
 /// The start offset that leaves the choice to the partition's leader.
@@ -48,7 +47,6 @@ pub(crate) enum StartFailure {
 /// Only if a topic is new to the group. The others lose no records by a delay, and the next heartbeat tries again.
 pub(crate) async fn save_start_offsets(
     registry: &SharePartitions,
-    groups: &GroupCoordinators,
     group_id: &str,
     member_id: &str,
     may_wait: bool,
@@ -56,7 +54,7 @@ pub(crate) async fn save_start_offsets(
     let (starts, mut has_new_topics) = (&registry.start_turns, true);
     let turn = &starts.turns[starts.hasher.hash_one(group_id) as usize % TURNS];
     let find = async || {
-        let group = groups.operate_share_group(group_id, ShareGroupOperation::Describe).await;
+        let group = registry.groups.operate_share_group(group_id, ShareGroupOperation::Describe).await;
         let group = group.map_err(|error| error.error)?;
         let names = group.members.get(member_id).map_or(&[][..], |member| &member.metadata.topic_names);
         let unstarted: Vec<_> = group.unstarted(names, &Topics::new(registry.cluster.image())).collect();
@@ -74,7 +72,7 @@ pub(crate) async fn save_start_offsets(
         for keys in partitions(&unstarted).chunks(STEP_PARTITIONS) {
             start(registry, group_id, &group, keys).await?;
         }
-        confirm(groups, group_id, unstarted).await
+        confirm(registry, group_id, unstarted).await
     };
     let limit = 3 * registry.cluster.config().share.write_timeout;
     let Err(error) = timeout(limit, saving).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) else { return Ok(()) };
@@ -95,12 +93,11 @@ pub(crate) async fn save_start_offsets(
 /// The error code of a coordinator.
 pub(crate) async fn mark_known(
     registry: &SharePartitions,
-    groups: &GroupCoordinators,
     group_id: &str,
     topics: Vec<UnstartedTopic>,
 ) -> Result<(), ErrorCode> {
     create(registry, group_id, partitions(&topics).into_iter().map(|key| (key, LEADER_CHOOSES)).collect()).await?;
-    confirm(groups, group_id, topics).await
+    confirm(registry, group_id, topics).await
 }
 
 fn partitions(topics: &[UnstartedTopic]) -> Vec<PartitionKey> {
@@ -149,7 +146,7 @@ async fn create(registry: &SharePartitions, group_id: &str, starts: Vec<(Partiti
     results.into_iter().filter_map(Result::err).find(|code| !is_harmless(code)).map_or(Ok(()), Err)
 }
 
-async fn confirm(groups: &GroupCoordinators, group_id: &str, topics: Vec<UnstartedTopic>) -> Result<(), ErrorCode> {
-    let confirmed = groups.operate_share_group(group_id, ShareGroupOperation::Started(topics)).await;
+async fn confirm(registry: &SharePartitions, group_id: &str, topics: Vec<UnstartedTopic>) -> Result<(), ErrorCode> {
+    let confirmed = registry.groups.operate_share_group(group_id, ShareGroupOperation::Started(topics)).await;
     confirmed.map(drop).map_err(|error| error.error)
 }

@@ -57,7 +57,7 @@ async fn alter(context: &Context, request: AlterShareGroupOffsetsRequest) -> Res
         |topic: &UnstartedTopic| offsets.range((topic.topic_id, 0)..=(topic.topic_id, i32::MAX)).count() > 0;
     let added = group.unstarted(&names, &topics).filter(|topic| !group.knows(topic.topic_id) && has_offsets(topic));
     if failures.is_empty() {
-        mark_known(partitions, context.broker.groups(), &group_id, added.collect()).await.map_err(default_error)?;
+        mark_known(partitions, &group_id, added.collect()).await.map_err(default_error)?;
     }
     for topic in &mut results {
         for partition in &mut topic.partitions {

@@ -30,6 +30,8 @@ const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 /// The pause after records could not be read or held. They are available again at once, so the fetch would spin.
 const FAILURE_BACKOFF: Duration = Duration::from_millis(100);
+const SESSION_LIMIT_REMEDY: &str =
+    "raise group.share.max.share.sessions or ottla.memory.limit, or stop some share consumers";
 
 /// The records or the error of each partition that has either.
 type Deliveries = BTreeMap<PartitionKey, Result<DeliveredRecords, ErrorCode>>;
@@ -46,9 +48,7 @@ pub(crate) async fn handle(context: Context, request: ShareFetchRequest) -> Hand
             if error_code != ErrorCode::SHARE_SESSION_LIMIT_REACHED {
                 return HandlerOutcome::Respond(response);
             }
-            warn!(
-                "share session refused; raise group.share.max.share.sessions or ottla.memory.limit, or stop some share consumers"
-            );
+            warn!("share session refused; {SESSION_LIMIT_REMEDY}");
             // Clients retry at once, so delay the refusal.
             HandlerOutcome::defer(async move {
                 sleep(wait).await;
@@ -88,14 +88,14 @@ impl ShareFetch {
             CLOSE_EPOCH => sessions.remove(group_id, member_id),
             _ => sessions.advance(group_id, member_id, epoch),
         };
-        let session = session.map_err(default_error)?;
+        let session = session.map_err(session_error)?;
         let (mut added, batches) = split_topics(request.topics);
         let forgotten = request.forgotten_topics_data.iter();
         let forgotten: Vec<_> =
             forgotten.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect();
         let mut partitions = Vec::new();
         if epoch != CLOSE_EPOCH {
-            partitions = session.update(&added, &forgotten).map_err(default_error)?;
+            partitions = session.update(&added, &forgotten).map_err(session_error)?;
         }
         added.retain(|key| partitions.binary_search(key).is_ok());
         session.rotate(&mut partitions);
@@ -282,6 +282,15 @@ impl ShareFetch {
             Some(last) if last.topic_id == topic_id => last.partitions.push(data),
             _ => response.responses.push(ShareFetchableTopicResponse { topic_id, partitions: vec![data] }),
         }
+    }
+}
+
+fn session_error(code: ErrorCode) -> ApiError {
+    match code {
+        ErrorCode::SHARE_SESSION_LIMIT_REACHED => {
+            ApiError::new(code, format!("The broker has no room for the share session; {SESSION_LIMIT_REMEDY}."))
+        }
+        _ => default_error(code),
     }
 }
 

@@ -62,10 +62,9 @@ pub(crate) async fn handle(
 
 /// Saves the start offsets of a member's topics. `leave` is the heartbeat that removes the member if they do not fit.
 async fn start_topics(broker: Arc<Broker>, leave: ShareHeartbeatRequest, must_wait: bool) -> Result<(), ApiError> {
-    let (partitions, groups) = (Arc::clone(broker.share_partitions()), Arc::clone(broker.groups()));
+    let partitions = Arc::clone(broker.share_partitions());
     let (group_id, member_id) = (leave.group_id.clone(), leave.member_id.clone());
-    let saving =
-        tokio::spawn(async move { save_start_offsets(&partitions, &groups, &group_id, &member_id, must_wait).await });
+    let saving = tokio::spawn(async move { save_start_offsets(&partitions, &group_id, &member_id, must_wait).await });
     if !must_wait {
         return Ok(());
     }
