@@ -147,6 +147,11 @@ impl Consumer {
         Ok(self.buffered.pop_front())
     }
 
+    /// Makes the last record returned the next one again.
+    pub(crate) fn put_back(&mut self, record: FetchedRecord) {
+        self.buffered.push_front(record);
+    }
+
     /// Returns `None` if a fetch task has panicked.
     async fn next_chunk(&mut self) -> Option<FetchChunk> {
         loop {

@@ -157,6 +157,11 @@ impl GroupConsumer {
         }
     }
 
+    /// Takes back the last record returned, which could not be processed, so that no commit passes it.
+    pub fn put_back(&mut self, record: FetchedRecord) {
+        self.consumer.put_back(record);
+    }
+
     /// Commits, for each partition, the offset after the last record returned by [`GroupConsumer::next`].
     ///
     /// # Errors

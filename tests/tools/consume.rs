@@ -46,6 +46,20 @@ fn bounded_consume_prints_its_range_and_exits() {
 }
 
 #[test]
+fn a_group_commits_no_record_that_was_not_written() {
+    let broker = ToolBroker::start(&[]);
+    broker.run(&split_args("topic create t -p 1"));
+    broker.run_with_stdin(&split_args("produce t"), "a\nb\nc\n");
+    assert_eq!(broker.run(&split_args("consume t -g g --from-beginning -n 1")), "a\n");
+    for flags in ["-e", "-n 1"] {
+        let mut consume = broker.tool(&split_args(&format!("consume t -g g {flags}")));
+        let output = consume.stdout(std::fs::File::create("/dev/full").unwrap()).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+    }
+    assert_eq!(broker.run(&split_args("consume t -g g -e")), "b\nc\n");
+}
+
+#[test]
 fn arguments_take_durations_and_sizes() {
     let broker = ToolBroker::start(&[]);
     broker.run(&split_args("topic create t -c retention.ms=7d -c segment.ms=1h"));

@@ -18,7 +18,7 @@ pub(crate) struct ConsumeArgs {
     /// Print only the records that match an expression, such as '$.customer.id == 17 && key contains "eu"'
     #[arg(long, value_name = "EXPRESSION", value_parser = Filter::parse)]
     pub(crate) filter: Option<Filter>,
-    /// Print the newest N matching records, newest first, and exit
+    /// Print the newest N matching records (at most 10000), newest first, and exit
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000),
         conflicts_with_all = ["from_beginning", "group", "offset", "since_ms", "max_messages", "timeout_ms"])]
     pub(crate) newest: Option<u16>,

@@ -173,7 +173,15 @@ async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<
                 }
             }
         };
-        *printed += u64::from(write(&mut out, &record)?);
+        let mut written = write(&mut out, &record);
+        // Any later call may commit the record, so it must have left this process by then.
+        if let Reader::Group(consumer) = &mut source.reader {
+            written = written.and_then(|is_counted| out.flush().map(|()| is_counted));
+            if written.is_err() {
+                consumer.put_back(record);
+            }
+        }
+        *printed += u64::from(written?);
     }
     Ok(out.flush()?)
 }
