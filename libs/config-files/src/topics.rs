@@ -61,7 +61,8 @@ pub struct DeclaredTopic {
     pub replicas: Option<i16>,
     /// The complete set of config overrides. Settings not listed get the broker's default.
     pub config: BTreeMap<String, String>,
-    /// Whether the file has the key `config` without any value, as a template leaves it if its variable is unset.
+    /// Whether the file has the key `config`, or the topic's name as a key, without any value, as a template leaves it if its
+    /// variable is unset.
     pub is_config_blank: bool,
 }
 
@@ -326,6 +327,9 @@ impl Reader<'_> {
         let empty = Node::new(node.line, Value::Map(Vec::new()));
         let spec = if matches!(node.value, Value::Text(_) | Value::Null) { &empty } else { node };
         match self.topic(spec, name, "name") {
+            Ok(topic) if node.value == Value::Null => {
+                ParsedTopic::Topic(DeclaredTopic { is_config_blank: true, ..topic })
+            }
             Ok(topic) => ParsedTopic::Topic(topic),
             Err(error) => self.error(format!("topic {name}").trim_end(), error),
         }
@@ -417,14 +421,19 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineE
         }
         let text = match &node.value {
             Value::Null => return Err(problem(NO_VALUE)),
-            Value::Text(text) if text.trim().is_empty() && !key.ends_with(".throttled.replicas") => {
-                return Err(problem(NO_VALUE));
-            }
             Value::Text(text) => Some(text.clone()),
             Value::List(items) => items.iter().map(text_of).collect::<Option<Vec<_>>>().map(|texts| texts.join(",")),
             Value::Map(_) => None,
         };
         let text = text.ok_or_else(|| problem("expected a number, a string or a list of them"))?;
+        // Only `[]` states that a list is meant to be empty.
+        let is_empty_list = matches!(&node.value, Value::List(items) if items.is_empty());
+        let may_be_blank = is_empty_list || key.ends_with(".throttled.replicas");
+        let has_blank_item =
+            matches!(&node.value, Value::List(_)) && text.split(',').any(|item| item.trim().is_empty());
+        if !may_be_blank && (has_blank_item || topic_config_values::list_items(&text).next().is_none()) {
+            return Err(problem(NO_VALUE));
+        }
         let value = topic_config_values::canonical(key, &text).map_err(|reason| problem(&reason))?;
         if config.insert(key.clone(), value).is_some() {
             return Err(problem("set more than once"));

@@ -236,6 +236,9 @@ fn a_setting_without_a_value_never_resets_it() {
         "retention.ms:",
         "cleanup.policy:",
         "cleanup.policy: ''",
+        "cleanup.policy: ['']",
+        "cleanup.policy: [delete, '']",
+        "cleanup.policy: ','",
         "retention.ms: null",
         "retention.ms: ~",
         "- retention.ms=",
@@ -246,8 +249,8 @@ fn a_setting_without_a_value_never_resets_it() {
     }
     let config = BTreeMap::from([("retention.ms".to_owned(), Some("-1".to_owned()))]);
     let existing = crate::ExistingTopic { partitions: 1, replicas: 1, config };
-    for (line, is_rejected) in [("config:", true), ("config: {}", false)] {
-        let found = read_file("f", &format!("- name: t\n  {line}\n"));
+    for (line, is_rejected) in [("{config: }", true), ("", true), ("{config: {}}", false), ("{}", false)] {
+        let found = read_file("f", &format!("topics:\n  t: {line}\n"));
         let [ParsedTopic::Topic(topic)] = &found[..] else { panic!("{found:?}") };
         assert_eq!(matches!(crate::plan(topic, Some(&existing)), crate::Plan::Reject(_)), is_rejected, "{line}");
     }
