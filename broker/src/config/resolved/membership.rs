@@ -130,12 +130,20 @@ impl Membership {
         let resolver = SecurityResolver { layers, certificates: None };
         let default_listener = &mut self.default_listener;
         if self.listeners.is_empty() {
-            if default_listener.security.protocol == Plaintext && layers.source().accounts.enables_secure_defaults {
+            let is_secured =
+                default_listener.security.protocol == Plaintext && layers.source().accounts.enables_secure_defaults;
+            if is_secured {
                 // Setting `ottla.users` turns on secure defaults, so the default quorum listener uses TLS instead of
                 // plaintext.
                 default_listener.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
             }
-            resolver.resolve_default_quorum_listener(default_listener)?;
+            resolver.resolve_default_quorum_listener(default_listener).map_err(|problem| match is_secured {
+                true => format!(
+                    "{problem}. With ottla.users, nodes connect to each other with TLS, unless listeners has a CONTROLLER \
+                     listener with another protocol"
+                ),
+                false => problem,
+            })?;
         }
         let listener = self.listeners.first().unwrap_or(default_listener);
         let is_client_auth_unset = ListenerSettings::new(layers, &listener.name).get(CLIENT_AUTH_KEY).is_none();
