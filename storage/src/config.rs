@@ -100,6 +100,8 @@ pub struct SharedLimits {
     /// resume) at the next checkpoint. Crash recovery reads up to this much of a log, plus the data appended since the
     /// last checkpoint.
     pub restart_interval_bytes: u64,
+    /// How many segments of the whole process keep their data file open. Beyond this, each flush closes its log's files.
+    pub open_files_max: usize,
 }
 
 impl Default for SharedLimits {
@@ -110,6 +112,7 @@ impl Default for SharedLimits {
             decompress_bytes: 64 << 20,
             producers_per_log: 10_000,
             restart_interval_bytes: 1 << 20,
+            open_files_max: usize::MAX,
         }
     }
 }

@@ -306,7 +306,8 @@ fn is_large_and_awaited((partition, reason): &Task) -> bool {
 /// Whether this small flush should go through the write-ahead journal. If no journal exists yet, counts the flush
 /// towards the threshold for creating a journal.
 fn route_to_journal((partition, reason): &Task) -> bool {
-    if *reason != FlushReason::Awaited {
+    // A journal commit leaves the segment unflushed, so its file could not be closed.
+    if *reason != FlushReason::Awaited || partition.log().has_too_many_open_files() {
         return false;
     }
     let is_active = partition.log().journal().is_active();

@@ -330,6 +330,7 @@ impl Partition {
         let log = self.log();
         match log.flush() {
             Ok(durable_offset) => {
+                log.close_excess_files();
                 self.on_durable(durable_offset);
                 if self.log().uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
                     self.dir().checkpoint_due.notify_one();
@@ -390,10 +391,10 @@ impl Partition {
         self.needs_schema_check.load(Ordering::Acquire)
     }
 
-    /// Whether `flush.messages` requires a flush before the latest append is acknowledged.
+    /// Whether `flush.messages` or the limit on open files requires a flush before the latest append is acknowledged.
     fn is_flush_due(&self) -> bool {
         let unflushed = self.log().log_end_offset() - self.log().durable_offset();
-        unflushed >= self.flush_messages.load(Ordering::Acquire)
+        unflushed >= self.flush_messages.load(Ordering::Acquire) || self.log().has_too_many_open_files()
     }
 
     /// Requests a background flush.

@@ -6,6 +6,7 @@
 use tracing::debug;
 
 use super::PartitionLog;
+use crate::segment::kept_file_count;
 
 /// Measures the time since a log's last append, without reading a clock on the append path.
 #[derive(Debug, Default)]
@@ -29,6 +30,22 @@ impl IdleTimer {
 }
 
 impl PartitionLog {
+    /// Whether the process has more files open than [`crate::SharedLimits::open_files_max`]. A writer should then wait for
+    /// a flush, because only a flushed file can be closed.
+    pub fn has_too_many_open_files(&self) -> bool {
+        kept_file_count() > self.shared.limits.open_files_max
+    }
+
+    /// Closes the flushed files if the process has too many open.
+    pub fn close_excess_files(&self) {
+        if self.has_too_many_open_files()
+            && let Ok(_writer) = self.writer.try_lock()
+            && !self.is_dirty()
+        {
+            self.segments().iter().for_each(|segment| _ = segment.close_if_flushed());
+        }
+    }
+
     /// Closes the files of a flushed log that has had no append for `idle_ms`. Call this periodically with the time of
     /// a monotonic clock. Reads and sends in progress can finish. Blocks on disk I/O.
     pub fn close_idle_files(&self, now_ms: u64, idle_ms: u64) {

@@ -8,6 +8,7 @@ pub(crate) mod index;
 mod index_lookup;
 mod indexing;
 pub(crate) mod intact_batches;
+mod kept_file;
 pub(crate) mod mmap_budget;
 mod read;
 mod restart_point;
@@ -36,6 +37,8 @@ use txn_index::{AbortedTxn, TxnIndex};
 pub use corrupt_ranges::Damage;
 use file_names::with_suffix;
 pub(crate) use file_names::{DELETED_SUFFIX, INDEX_SUFFIXES, file_name, parse_file_offset};
+use kept_file::KeptFile;
+pub(crate) use kept_file::kept_file_count;
 pub(crate) use read::ReadParams;
 pub(crate) use restart_point::RestartPoint;
 pub(crate) use truncation::TruncationPlan;
@@ -96,7 +99,7 @@ pub(crate) struct Segment {
     /// names.
     pinned: AtomicBool,
     /// The data file, kept open while the segment is written.
-    file: Mutex<Option<Arc<dyn DiskFile>>>,
+    file: Mutex<Option<KeptFile>>,
     indexes: Mutex<Indexes>,
     /// The data file's memory mapping, from which records are sent to readers without copying.
     send_mapping: MappingSlot,
@@ -181,7 +184,7 @@ impl Segment {
         // Empty the file, in case an earlier failed attempt to create this segment left data in it. Such data is beyond
         // the log end, so no reader has seen it.
         file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
-        *lock(&self.file) = Some(file);
+        *lock(&self.file) = Some(KeptFile::new(file));
         Ok(())
     }
 
@@ -316,7 +319,7 @@ impl Segment {
         // file.
         let open_file = lock(&self.file);
         if let Some(file) = &*open_file {
-            return Ok(Arc::clone(file));
+            return Ok(file.share());
         }
         disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))
     }
@@ -330,9 +333,13 @@ impl Segment {
     pub(crate) fn keep_open(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let mut open_file = lock(&self.file);
         if open_file.is_none() {
-            *open_file = Some(disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))?);
+            *open_file = Some(self.open_to_keep(disk)?);
         }
         Ok(())
+    }
+
+    fn open_to_keep(&self, disk: &dyn Disk) -> Result<KeptFile, StorageError> {
+        disk.open(&self.path, false).map(KeptFile::new).map_err(StorageError::io("open", &self.path))
     }
 
     /// Appends and publishes a batch. On error, nothing is published and the partial write is truncated.

@@ -180,7 +180,7 @@ impl Segment {
         {
             let _exclusive = self.truncation_lock.write().unwrap_or_else(PoisonError::into_inner);
             disk.rename(&temp_path, &self.path).map_err(StorageError::io("rename", &temp_path))?;
-            *lock(&self.file) = Some(disk.open(&self.path, false).map_err(StorageError::io("open", &self.path))?);
+            *lock(&self.file) = Some(self.open_to_keep(disk)?);
             self.send_mapping.release();
             self.mapped_until.store(0, Ordering::Release);
         }

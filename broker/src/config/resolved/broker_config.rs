@@ -332,6 +332,8 @@ impl BrokerConfig {
             tail_cache_bytes: self.limits.tail_cache_bytes,
             mapped_bytes: usize::try_from(self.limits.mapped_window_bytes).unwrap_or(usize::MAX),
             decompress_bytes: self.limits.shares.decompress_bytes,
+            // The kernel keeps about 3 KiB for an open file and its directory. They get an eighth of the memory.
+            open_files_max: self.limits.shares.limit_bytes.map_or(usize::MAX, |limit_bytes| limit_bytes / 8 / 3072),
             ..SharedLimits::default()
         }
     }
