@@ -5,7 +5,7 @@ mod faults;
 use std::time::Duration;
 
 use client::Target;
-use load::{RunLength, Workload};
+use loadgen::{RunLength, Workload};
 
 use crate::BenchResult;
 use crate::contender::BrokerCluster;

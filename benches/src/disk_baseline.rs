@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use client::Acks;
-use load::{ProducerSettings, RunLength, Workload};
+use loadgen::{ProducerSettings, RunLength, Workload};
 use protocol::records::BatchBuilder;
 
 use crate::metrics::{Measurements, Metric};

@@ -1,9 +1,9 @@
-//! Building blocks for the traffic that the `load` crate generates: producers, consumers, topics and durations.
+//! Building blocks for the traffic that the `loadgen` crate generates: producers, consumers, topics and durations.
 
 use std::time::Duration;
 
 use client::Acks;
-use load::{
+use loadgen::{
     ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values, Workload,
 };
 use protocol::records::Codec;

@@ -1,7 +1,7 @@
 //! Compares Ottla, Apache Kafka and a minimal baseline server: `cargo run --release -p benches -- compare`.
 //!
 //! `compare.rs` runs all rounds, `round.rs` runs one round and `workloads/` defines the workloads. `contender/` starts
-//! the systems under test, `baseline/` is the baseline server and `performance_targets.rs` holds the targets. Load comes from the `load`
+//! the systems under test, `baseline/` is the baseline server and `performance_targets.rs` holds the targets. Load comes from the `loadgen`
 //! crate, which `ottla perf` also uses, and from third-party clients (`drivers/`).
 
 mod baseline;

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use load::RunLength;
+use loadgen::RunLength;
 
 use crate::contender::Contender;
 use crate::load_builders::KIB;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Cluster, Connection, Target};
-use load::Workload;
+use loadgen::Workload;
 use protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -57,7 +57,7 @@ pub(crate) async fn measure(
         passes += 1.0;
     }
     let (cpu, megabytes) = (Usage::of(pid)?.cpu.saturating_sub(before.cpu), passes * BACKLOG_BYTES as f64 / 1e6);
-    let plain = load::run(target, &bench.plain, &mut |_| (), pending()).await?.consumed;
+    let plain = loadgen::run(target, &bench.plain, &mut |_| (), pending()).await?.consumed;
     let plain = plain.ok_or("the plain consumer has no results")?;
     Ok(Measurements::from([
         (Metric::MbPerSecond, megabytes / seconds),

@@ -3,7 +3,7 @@
 use std::future::pending;
 
 use client::Target;
-use load::{ClientSummary, Latency, Phase, Progress, Summary, Workload};
+use loadgen::{ClientSummary, Latency, Phase, Progress, Summary, Workload};
 
 use crate::BenchResult;
 use crate::metrics::{Measurements, Metric};
@@ -47,7 +47,7 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     let before = Usage::of_all(pids)?;
     let mut window = UsageWindow::default();
     let mut sample = |progress: &Progress| window.sample(pids, progress);
-    let summary = load::run(target, workload, &mut sample, pending()).await?;
+    let summary = loadgen::run(target, workload, &mut sample, pending()).await?;
     let after = Usage::of_all(pids)?;
     ensure_no_losses(&summary)?;
     // Prefer the consumer's figures, because consumed records have made the full round trip.

@@ -9,7 +9,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use client::Target;
-use load::{RunLength, Workload};
+use loadgen::{RunLength, Workload};
 
 use crate::BenchResult;
 use crate::contender::Contender;
@@ -61,11 +61,11 @@ pub(crate) async fn measure(
     match bench {
         TlsBench::Load(workload) => warm_up_and_measure(workload, pid, target, warm_up_max).await,
         TlsBench::CatchUp { backlog, read } => {
-            ensure_no_losses(&load::run(target, backlog, &mut |_| (), pending()).await?)?;
+            ensure_no_losses(&loadgen::run(target, backlog, &mut |_| (), pending()).await?)?;
             // Flush now so that writeback does not compete with the reads.
             rustix::fs::sync();
             let measurements = warm_up_and_measure(read, pid, target, warm_up_max).await;
-            load::delete_topics(target, &read.topics.names).await?;
+            loadgen::delete_topics(target, &read.topics.names).await?;
             measurements
         }
         TlsBench::Reconnects { duration, resumes } => {

@@ -98,7 +98,7 @@ pub(crate) async fn measure_idle_ids(cluster: &Cluster, server: &RunningServer) 
     let (address, pid): (Arc<str>, u32) = (cluster.any().await?.address().into(), server.pid);
     // Keep one-time costs out of the measurement: first fill the broker's cache of recent writes, then register a few
     // IDs to create the transaction state topic, its logs and the connections.
-    ensure_no_losses(&load::run(&server.bootstrap, &backlog(PRELOAD_BYTES), &mut |_| (), pending()).await?)?;
+    ensure_no_losses(&loadgen::run(&server.bootstrap, &backlog(PRELOAD_BYTES), &mut |_| (), pending()).await?)?;
     register_ids(&address, "first", INIT_CONNECTIONS * 10).await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let before = ResidentMemory::of(pid)?.anonymous;

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 
 use client::Target;
-use load::{RunLength, Workload};
+use loadgen::{RunLength, Workload};
 
 use crate::BenchResult;
 use crate::metrics::{Measurements, Metric};
@@ -29,7 +29,7 @@ pub(crate) async fn warm_up_workload(
     let interval = Workload { warmup: Duration::ZERO, length, ..workload.clone() };
     let is_paced = workload.produce.as_ref().is_some_and(|produce| produce.rate.is_some());
     until_steady(limit, async || {
-        let summary = load::run(target, &interval, &mut |_| (), pending()).await?;
+        let summary = loadgen::run(target, &interval, &mut |_| (), pending()).await?;
         ensure_no_losses(&summary)?;
         let client_summary =
             summary.produced.or(summary.consumed).ok_or("the workload has no producer or consumer results")?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Cluster, Target};
-use load::Workload;
+use loadgen::Workload;
 use security::ClientSecurity;
 use tempfile::TempDir;
 
@@ -93,22 +93,22 @@ impl Instance {
             }
             Kind::Load(workload) | Kind::InCgroup(workload) => self.load(workload, warm_up_max).await,
             Kind::CatchUp { backlog, read, cold } => {
-                ensure_no_losses(&load::run(&self.target, backlog, &mut |_| (), pending()).await?)?;
+                ensure_no_losses(&loadgen::run(&self.target, backlog, &mut |_| (), pending()).await?)?;
                 // Flush now so that writeback does not compete with the reads.
                 rustix::fs::sync();
                 let measurements = self.catch_up(read, *cold, warm_up_max).await;
-                load::delete_topics(&self.target, &read.topics.names).await?;
+                loadgen::delete_topics(&self.target, &read.topics.names).await?;
                 measurements
             }
             Kind::ShareGroup(bench) => {
-                ensure_no_losses(&load::run(&self.target, &bench.backlog, &mut |_| (), pending()).await?)?;
+                ensure_no_losses(&loadgen::run(&self.target, &bench.backlog, &mut |_| (), pending()).await?)?;
                 rustix::fs::sync();
                 let measure = || share_groups::measure(bench, &self.target, &self.cluster, self.pid());
                 let measurements = match until_steady(warm_up_max, async || Ok(speed(&measure().await?))).await {
                     Ok(warm_up) => self.with_peak_memory(warm_up, measure()).await,
                     Err(error) => Err(error),
                 };
-                load::delete_topics(&self.target, &bench.backlog.topics.names).await?;
+                loadgen::delete_topics(&self.target, &bench.backlog.topics.names).await?;
                 measurements
             }
             Kind::Tls(bench) => {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use declared::strimzi::{self, SettingCheck};
+use config_files::strimzi::{self, SettingCheck};
 use security::escape;
 
 use crate::declaration_files;

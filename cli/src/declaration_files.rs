@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use declared::Source;
+use config_files::Source;
 
 use crate::error::Failure;
 
@@ -27,9 +27,9 @@ pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<Source>, Failure> {
 
 fn read_within(path: &Path, bytes_max: u64) -> Result<Vec<Source>, Failure> {
     let sources = if path == Path::new("-") {
-        declared::read_stream("stdin", std::io::stdin().lock(), bytes_max).map(|source| vec![source])
+        config_files::read_stream("stdin", std::io::stdin().lock(), bytes_max).map(|source| vec![source])
     } else {
-        declared::read_path(path, bytes_max)
+        config_files::read_path(path, bytes_max)
     };
     sources.map_err(|error| Failure::Input(error.to_string()))
 }

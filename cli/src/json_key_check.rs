@@ -26,7 +26,7 @@ pub(crate) fn check_keys(text: &str, list: &str, item_keys: &[&str]) -> Outcome 
             if item_keys.contains(&key.as_str()) {
                 return Err(Failure::Input(format!("The key {key:?} belongs in the entries of {list:?}")));
             }
-            if let Some(suggestion) = declared::closest_match(key, known) {
+            if let Some(suggestion) = config_files::closest_match(key, known) {
                 return Err(Failure::Input(format!("Unknown key {key:?}; did you mean {suggestion:?}?")));
             }
             ignored.insert(key);

@@ -70,7 +70,7 @@ use std::process::ExitCode;
 
 use clap_complete::Shell;
 use client::{Cluster, Target};
-use declared::strimzi::SettingCheck;
+use config_files::strimzi::SettingCheck;
 
 use crate::acl::AclCommand;
 use crate::arguments::NativeCommand;

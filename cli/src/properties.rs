@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use declared::providers::Providers;
+use config_files::providers::Providers;
 use security::ClientSecurity;
 
 use crate::error::Failure;
@@ -36,7 +36,7 @@ impl Properties {
         for (key, value) in self.0.iter().filter(|(key, _)| !providers.keys.contains(*key)) {
             let invalid = |cause: &str| Failure::Input(format!("{key} {cause}"));
             if !self.0.contains_key(SECURITY_PROTOCOL_KEY)
-                && declared::closest_match(key, &[SECURITY_PROTOCOL_KEY]).is_some()
+                && config_files::closest_match(key, &[SECURITY_PROTOCOL_KEY]).is_some()
             {
                 return Err(invalid(&format!("is not a known property; did you mean {SECURITY_PROTOCOL_KEY}?")));
             }
@@ -59,7 +59,7 @@ impl Properties {
         let mut properties = Properties::default();
         if let Some(path) = path {
             let invalid = |reason: String| Failure::Input(format!("{path}: {reason}"));
-            let read = declared::properties::parse(&small_file::read(path)?).map_err(invalid)?;
+            let read = config_files::properties::parse(&small_file::read(path)?).map_err(invalid)?;
             // A NUL byte inside a key indicates a wrongly encoded file. Reject the file, because all its keys would
             // otherwise be ignored as unknown.
             if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {

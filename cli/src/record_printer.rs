@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use client::FetchedRecord;
-use readable::csv::{Cell, Row};
+use record_view::csv::{Cell, Row};
 use serde::Serialize;
 
 #[derive(Clone, Debug, Args)]
@@ -176,7 +176,7 @@ fn json<'a>(record: &'a FetchedRecord, decoded: Option<&'a FetchedRecord>) -> Js
         let binary_name = record.binary_header_names.get(&index);
         let (value, value_encoding) = encode(cell(value, None)).unzip();
         JsonHeader {
-            name: binary_name.map_or(name.into(), |name| readable::hex(name).into()),
+            name: binary_name.map_or(name.into(), |name| record_view::hex(name).into()),
             value,
             name_encoding: binary_name.map(|_| Encoding::Hex),
             value_encoding: value_encoding.filter(|encoding| *encoding != Encoding::Text),
@@ -201,7 +201,7 @@ fn encode(cell: Cell<'_>) -> Option<(Cow<'_, str>, Encoding)> {
         Cell::Json(json) => Some((json.into(), Encoding::Json)),
         Cell::Bytes(bytes) => Some(match std::str::from_utf8(bytes) {
             Ok(text) => (text.into(), Encoding::Text),
-            Err(_) => (readable::hex(bytes).into(), Encoding::Hex),
+            Err(_) => (record_view::hex(bytes).into(), Encoding::Hex),
         }),
     }
 }

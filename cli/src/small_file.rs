@@ -12,7 +12,7 @@ const BYTES_MAX: u64 = 1 << 20;
 pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     let path = path.as_ref();
     let to_failure = |cause: &dyn std::fmt::Display| Failure::Input(format!("{}: {cause}", path.display()));
-    match File::open(path).and_then(|file| declared::read_limited(file, BYTES_MAX)) {
+    match File::open(path).and_then(|file| config_files::read_limited(file, BYTES_MAX)) {
         Ok(None) => Err(to_failure(&format_args!("larger than {BYTES_MAX} bytes"))),
         Ok(Some(bytes)) => Ok(bytes),
         Err(error) => Err(to_failure(&error)),
@@ -22,5 +22,5 @@ pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
 /// Like [`read`], but decodes the file as text, detecting its Unicode encoding.
 pub(crate) fn read_text(path: impl AsRef<Path>) -> Result<String, Failure> {
     let path = path.as_ref();
-    declared::decode(&read(path)?).map_err(|reason| Failure::Input(format!("{}: {reason}", path.display())))
+    config_files::decode(&read(path)?).map_err(|reason| Failure::Input(format!("{}: {reason}", path.display())))
 }

@@ -5,8 +5,8 @@ use std::path::Path;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use client::Target;
+use client_snippets::{ClientAuthn, ConnectionSettings};
 use security::Mechanism;
-use snippets::{ClientAuthn, ConnectionSettings};
 
 use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
@@ -16,7 +16,7 @@ use crate::terminal_output::print_text;
 #[derive(Debug, Args)]
 pub(crate) struct SnippetArgs {
     /// Client library or tool
-    #[arg(value_name = "CLIENT", value_parser = PossibleValuesParser::new(snippets::names()))]
+    #[arg(value_name = "CLIENT", value_parser = PossibleValuesParser::new(client_snippets::names()))]
     client: String,
     /// Topic name to use in the snippet
     #[arg(long, value_name = "NAME", default_value = "orders")]
@@ -49,7 +49,7 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
         ca_pem: ca_certificate.as_deref(),
         topic,
     };
-    let wanted = snippets::all(&settings).into_iter().find(|snippet| snippet.name == args.client);
+    let wanted = client_snippets::all(&settings).into_iter().find(|snippet| snippet.name == args.client);
     let text = wanted.map(|snippet| snippet.text).unwrap_or_default();
     print_text(&text)?;
     let steps = next_steps(&text, properties, settings.ca_pem.is_some());

@@ -114,11 +114,11 @@ impl Lines {
         let has_bom = matches!(start, [0xff, 0xfe, b' '..=b'~', 0, ..] | [0xfe, 0xff, 0, b' '..=b'~', ..]);
         let has_line_end = || start.as_chunks::<2>().0.iter().any(|unit| matches!(unit, [b'\n', 0] | [0, b'\n']));
         let is_plain = |text: String| is_text(text.as_bytes());
-        let reads_as_text = || declared::decode(start).map_or(start.starts_with(b"\xff\xfe"), is_plain);
-        if !(has_bom || declared::is_utf16(start) && has_line_end() && reads_as_text()) {
+        let reads_as_text = || config_files::decode(start).map_or(start.starts_with(b"\xff\xfe"), is_plain);
+        if !(has_bom || config_files::is_utf16(start) && has_line_end() && reads_as_text()) {
             return Ok(());
         }
-        let source = declared::read_stream("standard input in UTF-16", &mut self.input, LINE_MAX_BYTES);
+        let source = config_files::read_stream("standard input in UTF-16", &mut self.input, LINE_MAX_BYTES);
         self.replace_input(source.map_err(io::Error::other)?.text.into_bytes());
         Ok(())
     }

@@ -30,7 +30,7 @@ pub(crate) fn codec(text: &str) -> Result<Codec, String> {
 fn config_value(name: &str, text: &str) -> Result<String, String> {
     let is_byte_rate = name.ends_with(".throttled.rate") || name.ends_with(".bytes.per.second");
     match name.rsplit('.').next() {
-        Some("ms" | "bytes") => declared::canonical(name, text),
+        Some("ms" | "bytes") => config_files::canonical(name, text),
         _ if is_byte_rate || name.ends_with(".memory.limit") => size_bytes(text),
         _ => Ok(text.to_owned()),
     }
@@ -38,7 +38,7 @@ fn config_value(name: &str, text: &str) -> Result<String, String> {
 
 /// Converts a size such as `1MiB` to a number of bytes. Text without a size unit is returned unchanged.
 pub(crate) fn size_bytes(text: &str) -> Result<String, String> {
-    declared::canonical("size.bytes", text)
+    config_files::canonical("size.bytes", text)
 }
 
 /// Parses `KEY=VALUE` and converts the unit of the value.
@@ -50,7 +50,7 @@ pub(crate) fn config_entry(text: &str) -> Result<String, String> {
 
 /// Parses milliseconds, or a duration such as `30s`.
 pub(crate) fn duration_ms(text: &str) -> Result<u64, String> {
-    let parsed = declared::canonical("duration.ms", text)?.parse();
+    let parsed = config_files::canonical("duration.ms", text)?.parse();
     parsed.map_err(|_| "expected milliseconds, or a duration such as 30s or 1h30m".to_owned())
 }
 

@@ -76,7 +76,7 @@ pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Clust
         Task::Produce { .. } => scale_benchmarks::create_topic(cluster, TOPIC_NAME, job.partitions).await?,
         Task::Consume { bytes } => {
             let backlog = backlog_across(*bytes, job.partitions);
-            ensure_no_losses(&load::run(&server.bootstrap, &backlog, &mut |_| (), pending()).await?)?;
+            ensure_no_losses(&loadgen::run(&server.bootstrap, &backlog, &mut |_| (), pending()).await?)?;
             // Flush now. Otherwise a broker that flushes in the background would still be writing during the reads,
             // unlike the other brokers.
             rustix::fs::sync();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use load::{ConsumerSettings, ProducerSettings, RunLength, StartPosition, Topics, Workload};
+use loadgen::{ConsumerSettings, ProducerSettings, RunLength, StartPosition, Topics, Workload};
 
 use super::{Benchmark, Group, Kind};
 use crate::load_builders::{backlog_across, consumers_from, produce_only, timed};

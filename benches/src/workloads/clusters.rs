@@ -1,7 +1,7 @@
 //! Three-broker workloads, with replication factor 3 and `min.insync.replicas=2`.
 
 use client::Acks;
-use load::ProducerSettings;
+use loadgen::ProducerSettings;
 
 use super::builders::benchmark;
 use super::{Benchmark, CLUSTER_LARGE, Group, Kind};

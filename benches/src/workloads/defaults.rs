@@ -4,7 +4,7 @@
 //! 2.0.0. Running Sarama itself would take CPU from the broker on the same machine.
 
 use client::Acks;
-use load::{ConsumerSettings, FetchSettings, ProducerSettings};
+use loadgen::{ConsumerSettings, FetchSettings, ProducerSettings};
 use protocol::records::Codec;
 
 use super::builders::{benchmark, catch_up, produce};
@@ -66,7 +66,7 @@ mod tests {
     use std::net::TcpListener;
     use std::time::Duration;
 
-    use load::RunLength;
+    use loadgen::RunLength;
 
     use super::*;
     use crate::contender::Contender;
@@ -108,8 +108,8 @@ mod tests {
             read.length = RunLength::Everything;
             read.consume.as_mut().unwrap().repeats = false;
 
-            load::run(&address, &backlog, &mut |_| (), pending()).await.unwrap();
-            let consumed = load::run(&address, &read, &mut |_| (), pending()).await.unwrap().consumed.unwrap();
+            loadgen::run(&address, &backlog, &mut |_| (), pending()).await.unwrap();
+            let consumed = loadgen::run(&address, &read, &mut |_| (), pending()).await.unwrap().consumed.unwrap();
             assert_eq!((consumed.records_with_warmup, consumed.error_count()), (RECORDS, 0), "{name}");
         }
     }

@@ -10,7 +10,7 @@ mod tls;
 use std::time::Duration;
 
 use client::Acks;
-use load::{ProducerSettings, RunLength, StartPosition, Workload};
+use loadgen::{ProducerSettings, RunLength, StartPosition, Workload};
 use protocol::records::Codec;
 
 use crate::clusters::ClusterBench;

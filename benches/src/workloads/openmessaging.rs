@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use load::{LoadError, OpenMessagingWorkload, RunLength, Workload};
+use loadgen::{LoadError, OpenMessagingWorkload, RunLength, Workload};
 
 use super::builders::benchmark;
 use super::{Benchmark, Group, Kind};

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use client::Acks;
-use load::ProducerSettings;
+use loadgen::ProducerSettings;
 
 use super::builders::{benchmark, catch_up_with_backlog, produce};
 use super::{Benchmark, Group, Kind};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::Acks;
-use load::{ProducerSettings, Workload};
+use loadgen::{ProducerSettings, Workload};
 
 use super::builders::{benchmark, catch_up};
 use super::{Benchmark, Group, Kind, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};

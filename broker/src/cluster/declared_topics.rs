@@ -7,7 +7,7 @@ use std::num::NonZeroUsize;
 use std::path::Path;
 use std::sync::Arc;
 
-use declared::{Change, DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
+use config_files::{Change, DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
 use protocol::ErrorCode;
 use replica_planner::change_replication_factor;
 use state::cluster::{
@@ -62,7 +62,7 @@ impl Cluster {
 
 async fn read_declarations(path: String) -> Result<Vec<ParsedTopic>, String> {
     let read_files =
-        move || declared::read_path(Path::new(&path), FILES_MAX_BYTES).map(|sources| declared::read(&sources));
+        move || config_files::read_path(Path::new(&path), FILES_MAX_BYTES).map(|sources| config_files::read(&sources));
     match tokio::task::spawn_blocking(read_files).await {
         Ok(parsed) => parsed.map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
@@ -72,13 +72,13 @@ async fn read_declarations(path: String) -> Result<Vec<ParsedTopic>, String> {
 /// Like [`apply_topic`], but succeeds if another node applied the same declaration concurrently.
 async fn apply_topic_idempotently(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
     let result = apply_topic(cluster, topic).await;
-    let is_applied = || matches!(declared::plan(topic, existing_topic(cluster, topic).as_ref()), Plan::Unchanged);
+    let is_applied = || matches!(config_files::plan(topic, existing_topic(cluster, topic).as_ref()), Plan::Unchanged);
     if result.is_err() && is_applied() { Ok(false) } else { result }
 }
 
 /// Creates or updates one topic to match its declaration. Returns whether anything changed.
 async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
-    match declared::plan(topic, existing_topic(cluster, topic).as_ref()) {
+    match config_files::plan(topic, existing_topic(cluster, topic).as_ref()) {
         Plan::Unchanged => Ok(false),
         Plan::Reject(reason) => Err(reason),
         Plan::Create => {
@@ -99,7 +99,8 @@ async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bo
 fn existing_topic(cluster: &Arc<Cluster>, declared: &DeclaredTopic) -> Option<ExistingTopic> {
     let (image, name) = (cluster.image(), declared.name.as_str());
     let topic = image.topic(name)?;
-    let replicas = declared::reported_factor(declared, topic.partitions.iter().map(PartitionState::replication_factor));
+    let replicas =
+        config_files::reported_factor(declared, topic.partitions.iter().map(PartitionState::replication_factor));
     let config = image.topic_configs(name).map(|configs| (**configs).clone()).unwrap_or_default();
     Some(ExistingTopic {
         partitions: topic.partition_count(),
@@ -127,7 +128,8 @@ async fn apply_changes(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -
         added_replicas(cluster, name, factor)?;
         cluster.require_metadata_version(MetadataVersion::V2, "the topics file adds replicas").await?;
     }
-    let count = changes.iter().find(|change| change.name == declared::PARTITIONS).and_then(|change| change.to.as_ref());
+    let count =
+        changes.iter().find(|change| change.name == config_files::PARTITIONS).and_then(|change| change.to.as_ref());
     if let Some(count) = count {
         let not_a_number = || ApiError::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
         cluster.create_partitions(name, count.parse().map_err(|_| not_a_number())?, None, false).await?;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use declared::properties;
+use config_files::properties;
 
 use super::keys::key::ConfigType;
 use super::keys::unsupported::{self, Handling};
@@ -406,7 +406,7 @@ fn suggestion(name: &str) -> String {
 }
 
 fn read_file(path: &Path) -> Result<Vec<properties::Property>, String> {
-    properties::parse(&declared::read_file(path, MAX_FILE_BYTES)?)
+    properties::parse(&config_files::read_file(path, MAX_FILE_BYTES)?)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::net::{IpAddr, ToSocketAddrs, UdpSocket};
 use std::path::Path;
 
 use client::health::is_loopback_host as is_loopback;
-use declared::properties;
+use config_files::properties;
 use raft::MemberAddress;
 use state::cluster::Image;
 
@@ -336,7 +336,7 @@ fn stored_id(data_dir: &Path) -> Option<i32> {
 /// Reads a value from `meta.properties`. Returns `None` on any error, because a later startup step validates the file.
 pub(super) fn stored_property(data_dir: &Path, key: &str) -> Option<String> {
     let file = std::fs::File::open(data_dir.join("meta.properties")).ok()?;
-    let bytes = declared::read_limited(file, MAX_META_FILE_BYTES).ok()??;
+    let bytes = config_files::read_limited(file, MAX_META_FILE_BYTES).ok()??;
     let ids = properties::parse(&bytes).ok()?;
     Some(ids.iter().find(|property| property.key == key)?.value.trim().to_owned())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use client::{AcknowledgeType, GroupProtocol, Isolation};
-use readable::Filter;
+use record_view::Filter;
 
 use crate::record_printer::PrintArgs;
 use crate::schema::RegistryArgs;

@@ -14,7 +14,7 @@ use client::{
     AcquiredRecord, ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, StartOffset,
     TopicPartition, list_offsets,
 };
-use readable::{Coordinator, FilterInput, Part, csv};
+use record_view::{Coordinator, FilterInput, Part, csv};
 use schemas::LogicalScope;
 use tokio::time::{Instant, timeout, timeout_at};
 

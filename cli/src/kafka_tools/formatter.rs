@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use client::{AcquiredRecord, FetchedRecord};
 use protocol::records::TimestampType;
-use readable::{Coordinator, DecodedRecord};
+use record_view::{Coordinator, DecodedRecord};
 
 use super::default_formatter::RecordFormat;
 use super::flags::ParsedArgs;

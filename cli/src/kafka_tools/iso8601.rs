@@ -1,6 +1,6 @@
 //! Parses ISO 8601 timestamps and durations.
 
-use declared::parse_duration_ms;
+use config_files::parse_duration_ms;
 
 use crate::clock::{now_ms, parse_timestamp_ms};
 use crate::error::Failure;

@@ -60,12 +60,12 @@ impl Payload {
             return Err(Failure::Input(text));
         }
         print_text(&format!("Reading payloads from: {}\n", absolute.display()))?;
-        let text = declared::decode(&std::fs::read(path).map_err(unreadable)?);
+        let text = config_files::decode(&std::fs::read(path).map_err(unreadable)?);
         let text = text.map_err(|cause| Failure::Input(format!("{}: {cause}", absolute.display())))?;
-        let text = declared::trim_trailing_blank_lines(&text);
+        let text = config_files::trim_trailing_blank_lines(&text);
         let value = |value: &str| Bytes::copy_from_slice(value.as_bytes());
         let values: Vec<Bytes> = match delimiter {
-            "\n" => declared::lines(text).map(value).collect(),
+            "\n" => config_files::lines(text).map(value).collect(),
             // Like Java's split, this drops empty values at the end.
             _ => text.trim_end_matches(delimiter).split(delimiter).map(value).collect(),
         };

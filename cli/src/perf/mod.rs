@@ -1,6 +1,6 @@
 //! `ottla perf`: benchmarks any Kafka-compatible cluster.
 //!
-//! The `load` crate generates the load. This module handles the options, the progress output and the report.
+//! The `loadgen` crate generates the load. This module handles the options, the progress output and the report.
 
 mod arguments;
 mod progress;
@@ -12,7 +12,7 @@ mod transactions;
 use std::path::Path;
 
 use client::Target;
-use load::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPosition, Summary, Values, Workload};
+use loadgen::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPosition, Summary, Values, Workload};
 
 pub(crate) use self::arguments::PerfCommand;
 use self::arguments::{PerfConsumeArgs, PerfProduceArgs, PerfRunArgs};
@@ -112,7 +112,7 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
     let result = work.await;
     let was_reachable = !matches!(result, Err(Failure::Client(client::ClientError::NoBroker { .. })));
     if is_temporary && !args.topic.keep && was_reachable {
-        let deleted = load::delete_topics(target, &[topic]).await.map_err(Failure::from);
+        let deleted = loadgen::delete_topics(target, &[topic]).await.map_err(Failure::from);
         return first_failure(result, deleted);
     }
     result
@@ -152,7 +152,7 @@ async fn run_file(target: &Target, args: &PerfRunArgs) -> Result<Summary, Failur
         LoadError::Workload(text) => Failure::Input(format!("{path}: {text}")),
         other => other.into(),
     };
-    let file = load::OpenMessagingWorkload::parse(&text).map_err(with_path)?;
+    let file = loadgen::OpenMessagingWorkload::parse(&text).map_err(with_path)?;
     let template = args.batches.producer_settings(Values::random(file.message_size, 1.0));
     let directory = args.file.parent().unwrap_or(Path::new("."));
     let mut workload = file.workload(&template, directory, &random_suffix()?).map_err(with_path)?;
@@ -168,7 +168,7 @@ async fn run_workload(target: &Target, workload: &Workload, label: &str, is_quie
     let mut printer = ProgressPrinter::new(label, is_quiet);
     // Install the signal handlers before the topic is created, so that an interrupted run always cleans up.
     let mut interrupts = Interrupts::new()?;
-    let result = load::run(target, workload, &mut |progress| printer.print(progress), interrupts.next()).await;
+    let result = loadgen::run(target, workload, &mut |progress| printer.print(progress), interrupts.next()).await;
     printer.clear();
     Ok(result?)
 }

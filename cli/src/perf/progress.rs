@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use load::{IntervalStats, Phase, Progress};
+use loadgen::{IntervalStats, Phase, Progress};
 
 use super::report::with_separators;
 

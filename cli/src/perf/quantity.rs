@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use declared::{PlainUnits, parse_size_bytes};
+use config_files::{PlainUnits, parse_size_bytes};
 
 const TIME_UNITS: [(&str, f64); 5] = [("ms", 1e-3), ("us", 1e-6), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
 /// The maximum duration: one year.

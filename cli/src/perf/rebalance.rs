@@ -1,7 +1,7 @@
 //! `ottla perf rebalance`: measures how long a consumer group takes to rebalance when members join and leave.
 
 use client::Target;
-use load::{RebalanceBenchmark, RebalanceResults};
+use loadgen::{RebalanceBenchmark, RebalanceResults};
 
 use super::arguments::PerfRebalanceArgs;
 use super::topic_name;
@@ -23,7 +23,7 @@ pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
         }
     };
     let mut interrupts = Interrupts::new()?;
-    let results = load::rebalance(target, &workload, &mut report, interrupts.next()).await?;
+    let results = loadgen::rebalance(target, &workload, &mut report, interrupts.next()).await?;
     print_as(args.common.output, &results, format_results)
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use load::{ClientSummary, Latency, Summary};
+use loadgen::{ClientSummary, Latency, Summary};
 
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::{OutputArgs, print_as};

@@ -1,7 +1,7 @@
 //! `ottla perf transactions`.
 
 use client::Target;
-use load::{TransactionBenchmark, TransactionResults, TransactionSize, Values};
+use loadgen::{TransactionBenchmark, TransactionResults, TransactionSize, Values};
 
 use super::arguments::PerfTransactionsArgs;
 use super::report::{latency, with_separators};
@@ -29,7 +29,7 @@ pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome
         duration: args.duration,
     };
     let mut interrupts = Interrupts::new()?;
-    let results = load::run_transactions(target, &workload, interrupts.next()).await?;
+    let results = loadgen::run_transactions(target, &workload, interrupts.next()).await?;
     print_as(args.common.output, &results, format_results)
 }
 

@@ -146,7 +146,7 @@ fn read(from: &str) -> Result<Vec<Scope>, Failure> {
 /// Parses an export file in any Unicode encoding: PowerShell's `>` saves it as UTF-16, and editors add byte-order
 /// marks.
 fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
-    let text = declared::decode(bytes).map_err(|cause| Failure::Input(format!("{name}: {cause}")))?;
+    let text = config_files::decode(bytes).map_err(|cause| Failure::Input(format!("{name}: {cause}")))?;
     serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: not a valid schema export: {error}")))
 }
 

@@ -1,6 +1,6 @@
 //! `ottla user apply`: idempotently creates and updates users to match their declarations.
 //!
-//! The `declared` crate reads the files. Anything that a declaration omits is left unchanged. If it lists ACLs or
+//! The `config-files` crate reads the files. Anything that a declaration omits is left unchanged. If it lists ACLs or
 //! quotas, they replace all of the user's existing ones. A failure for one user does not stop the others.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::{Cluster, Connection};
-use declared::{DeclaredAcl, DeclaredAuthentication, DeclaredUser, SecretText};
+use config_files::{DeclaredAcl, DeclaredAuthentication, DeclaredUser, SecretText};
 use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
@@ -59,7 +59,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &UserApplyArgs) -> Outcome {
     }
     let is_text = args.output.output == Format::Table;
     let mut applied = Vec::new();
-    for found in declared::read_users(&sources) {
+    for found in config_files::read_users(&sources) {
         let result = match found {
             Ok(user) => apply(cluster, &user, args.dry_run).await,
             Err((location, reason)) => {
@@ -262,7 +262,7 @@ async fn apply_quotas(
 
 #[cfg(test)]
 mod tests {
-    use declared::{Source, read_users};
+    use config_files::{Source, read_users};
 
     use super::*;
 

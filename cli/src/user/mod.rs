@@ -185,14 +185,14 @@ async fn set_password(cluster: &Cluster, args: &PasswordArgs, action: &str) -> O
 fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     let text = match file.to_str() {
         Some("-") => {
-            let source = declared::read_stream("standard input", std::io::stdin().lock(), PASSWORD_MAX_BYTES);
+            let source = config_files::read_stream("standard input", std::io::stdin().lock(), PASSWORD_MAX_BYTES);
             source.map_err(|error| Failure::Input(error.to_string()))?.text
         }
         _ => read_text(file)?,
     };
     let invalid = |cause: &str| Err(Failure::Input(format!("{}: {cause}", file.display())));
-    let password = declared::trim_trailing_blank_lines(&text);
-    if declared::is_blank(password) {
+    let password = config_files::trim_trailing_blank_lines(&text);
+    if config_files::is_blank(password) {
         return invalid("the password is empty");
     }
     if password.contains(['\n', '\r']) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use declared::parse_duration_ms;
+use config_files::parse_duration_ms;
 use protocol::ErrorCode;
 use state::cluster::{ApiError, ConfigResource, Image, check_topic_name};
 use state::share::DeliveryLimits;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use declared::{DeclaredTopic, ExistingTopic, Plan, SourceLocation, plan};
+use config_files::{DeclaredTopic, ExistingTopic, Plan, SourceLocation, plan};
 
 use super::key::{ConfigKey, ConfigType, UpdateMode};
 use super::key_table;

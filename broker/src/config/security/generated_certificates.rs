@@ -106,7 +106,7 @@ impl GeneratedCertificates {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => file.map_err(|error| with_path(error.to_string()))?,
         };
-        let bytes = declared::read_limited(file, MAX_FILE_BYTES).map_err(|error| with_path(error.to_string()))?;
+        let bytes = config_files::read_limited(file, MAX_FILE_BYTES).map_err(|error| with_path(error.to_string()))?;
         let text =
             String::from_utf8(bytes.unwrap_or_default()).map_err(|_| with_path("is not UTF-8 text".to_owned()))?;
         Ok(Some(text).filter(|text| !text.is_empty()))

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use declared::providers::Providers;
+use config_files::providers::Providers;
 
 use super::setting::{Origin, Setting};
 use super::{image_security_env, initial_topics};
@@ -39,11 +39,11 @@ fn guards_access(key: &str) -> bool {
 /// # Errors
 /// If the file is unreadable or empty. An empty file usually means that a secret failed to mount.
 pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
-    let text = declared::decode(&declared::read_file(Path::new(path), MAX_VALUE_FILE_BYTES)?)?;
-    if declared::is_blank(&text) && !is_store_password(key) {
+    let text = config_files::decode(&config_files::read_file(Path::new(path), MAX_VALUE_FILE_BYTES)?)?;
+    if config_files::is_blank(&text) && !is_store_password(key) {
         return Err(format!("the file is empty; write the value of {key} to it, or unset the variable"));
     }
-    Ok(declared::trim_trailing_blank_lines(&text).to_owned())
+    Ok(config_files::trim_trailing_blank_lines(&text).to_owned())
 }
 
 /// The result of [`resolve`].
@@ -68,7 +68,7 @@ pub(in crate::config) fn resolve(
             // The provider configuration is invalid. Report only that, and drop the settings with `${...}` references,
             // each of which would otherwise cause a follow-up error.
             settings.retain(|key, setting| {
-                !key.starts_with(declared::providers::PROVIDERS) && !setting.value.contains("${")
+                !key.starts_with(config_files::providers::PROVIDERS) && !setting.value.contains("${")
             });
             resolution.problems.push(problem);
             return resolution;

@@ -89,7 +89,8 @@ impl Translator<'_> {
 
     /// Reads a file named by a setting, and records a problem on failure.
     fn read(&mut self, key: &str, path: &Path) -> Option<String> {
-        let problem = match declared::read_file(path, MAX_FILE_BYTES).and_then(|bytes| declared::decode(&bytes)) {
+        let problem = match config_files::read_file(path, MAX_FILE_BYTES).and_then(|bytes| config_files::decode(&bytes))
+        {
             Ok(text) => return Some(text),
             Err(problem) => problem,
         };
@@ -147,7 +148,7 @@ impl Translator<'_> {
                     secrets.display()
                 ));
             } else if let Some(password) = self.read(name, &path) {
-                let value = declared::trim_trailing_blank_lines(&password).to_owned();
+                let value = config_files::trim_trailing_blank_lines(&password).to_owned();
                 self.settings.insert(key.to_owned(), Setting { value, origin });
             }
         }

@@ -51,8 +51,8 @@ impl ConfigSource {
 }
 
 fn read_users_file(path: &str) -> Result<String, String> {
-    let text = declared::decode(&declared::read_file(Path::new(path), MAX_FILE_BYTES)?)?;
-    match declared::is_blank(&text) {
+    let text = config_files::decode(&config_files::read_file(Path::new(path), MAX_FILE_BYTES)?)?;
+    match config_files::is_blank(&text) {
         true => Err("the file is empty; write one name:password on each line".into()),
         false => Ok(text),
     }
@@ -63,7 +63,8 @@ fn add_lines(users: &mut BTreeMap<String, Secret>, text: &str) -> Result<(), Str
     add_entries(
         users,
         "line",
-        declared::lines(text).map(|line| if strip_invisible(line).trim_start().starts_with('#') { "" } else { line }),
+        config_files::lines(text)
+            .map(|line| if strip_invisible(line).trim_start().starts_with('#') { "" } else { line }),
     )
 }
 
@@ -73,7 +74,7 @@ fn add_entries<'a>(
     position_label: &str,
     entries: impl Iterator<Item = &'a str>,
 ) -> Result<(), String> {
-    for (index, entry) in entries.enumerate().filter(|(_, entry)| !declared::is_blank(entry)) {
+    for (index, entry) in entries.enumerate().filter(|(_, entry)| !config_files::is_blank(entry)) {
         let position = format!("{position_label} {}", index + 1);
         // Never log the text of a malformed entry: it may be the rest of a password.
         let (name, password) = entry.split_once(':').ok_or_else(|| {
@@ -83,7 +84,7 @@ fn add_entries<'a>(
             )
         })?;
         let name = name.trim();
-        if name.is_empty() || declared::is_blank(password) {
+        if name.is_empty() || config_files::is_blank(password) {
             return Err(format!("{position} lacks a name or a password; write name:password"));
         }
         if let Some(problem) = invalid_account_reason(name, password) {

@@ -1,6 +1,6 @@
 //! Parses human-readable sizes such as `64MiB`.
 
-use declared::{PlainUnits, parse_size_bytes};
+use config_files::{PlainUnits, parse_size_bytes};
 
 /// The minimum memory limit: one large request and one fetch must fit.
 pub(crate) const MIN_MEMORY_BYTES: u64 = 16 << 20;

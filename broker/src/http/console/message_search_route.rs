@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use readable::{Filter, csv};
+use record_view::{Filter, csv};
 use serde_json::json;
 use state::acl::{Operation, Resource};
 use state::cluster::Topic;

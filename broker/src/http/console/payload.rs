@@ -6,8 +6,8 @@ use std::fmt;
 
 use bytes::Bytes;
 use protocol::records::Record;
-use readable::csv::Cell;
-use readable::{Coordinator, Part, hex, text};
+use record_view::csv::Cell;
+use record_view::{Coordinator, Part, hex, text};
 use schemas::wire_format::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};

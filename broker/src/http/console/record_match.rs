@@ -5,8 +5,8 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 use protocol::records::{ControlType, Record};
-use readable::csv::{Cell, Row};
-use readable::{Filter, FilterInput};
+use record_view::csv::{Cell, Row};
+use record_view::{Filter, FilterInput};
 use serde_json::{Value, json};
 
 use super::payload::{JsonText, Payload, PayloadDecoder, PayloadView};

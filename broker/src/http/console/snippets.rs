@@ -1,8 +1,8 @@
 //! `GET /api/snippets`: sample client code and settings for connecting to this broker.
 
+use client_snippets::{ClientAuthn, ConnectionSettings, Snippet};
 use protocol::ErrorCode;
 use serde_json::{Value, json};
-use snippets::{ClientAuthn, ConnectionSettings, Snippet};
 use state::cluster::SecurityProtocol::{SaslSsl, Ssl};
 
 use super::ApiError;
@@ -44,7 +44,7 @@ pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) 
             // A user defined in a listener's JAAS config can authenticate on that listener only with SASL/PLAIN.
             let is_plain_user = user.is_some_and(|user| sasl.plain_users.contains_key(user));
             let names = sasl.mechanisms.iter().map(|mechanism| mechanism.name());
-            let mechanism = if is_plain_user { Some("PLAIN") } else { snippets::strongest_mechanism(names) };
+            let mechanism = if is_plain_user { Some("PLAIN") } else { client_snippets::strongest_mechanism(names) };
             mechanism.map(|mechanism| ClientAuthn::Password { mechanism, user })
         }
         None if tls.as_ref().is_some_and(|tls| tls.requires_client_certificate()) => Some(ClientAuthn::Certificate),
@@ -52,7 +52,7 @@ pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) 
     };
     let snippets = authn.map_or_else(Vec::new, |authn| {
         let has_tls = matches!(listener.security.protocol, Ssl | SaslSsl);
-        snippets::all(&ConnectionSettings { brokers: &brokers, has_tls, authn, ca_pem: ca.as_deref(), topic })
+        client_snippets::all(&ConnectionSettings { brokers: &brokers, has_tls, authn, ca_pem: ca.as_deref(), topic })
     });
     let to_json = |Snippet { name, title, file, text }: Snippet| json!({ "name": name, "title": title, "file": file, "text": text });
     let listeners = config.listeners.iter().map(|listener| {

@@ -22,7 +22,7 @@ pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<Stri
     let mut plans: BTreeMap<String, Plan> = BTreeMap::new();
     // The first row decides the separator and the number of columns.
     let (mut separator, mut columns) = (None, None);
-    for (index, line) in declared::lines(text).enumerate() {
+    for (index, line) in config_files::lines(text).enumerate() {
         let is_empty = line.chars().all(|c| c.is_whitespace() || SEPARATORS.contains(&c) || c == '"');
         let is_excel_hint = separator.is_none() && line.len() == "sep=;".len() && line.starts_with("sep=");
         if is_empty || is_excel_hint {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use protocol::internal;
 use protocol::records::Record;
-use readable::Coordinator;
+use record_view::Coordinator;
 
 use super::super::flags::ParsedArgs;
 use crate::error::Failure;

@@ -1,6 +1,6 @@
 //! `ottla topic apply`: idempotently creates and updates topics to match their declarations.
 //!
-//! The `declared` crate reads the files and computes the changes, and `requests.rs` sends the requests. A failure for
+//! The `config-files` crate reads the files and computes the changes, and `requests.rs` sends the requests. A failure for
 //! one topic does not stop the others.
 
 mod requests;
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::Cluster;
-use declared::{Change, DeclaredTopic, ParsedTopic, Plan};
+use config_files::{Change, DeclaredTopic, ParsedTopic, Plan};
 use serde::Serialize;
 
 use crate::declaration_files;
@@ -79,7 +79,7 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
     for path in &args.files {
         sources.extend(declaration_files::read(path)?);
     }
-    for found in declared::read(&sources) {
+    for found in config_files::read(&sources) {
         match found {
             ParsedTopic::Topic(topic) => topics.push(topic),
             ParsedTopic::Skipped { description, location } => eprintln!("ottla: skipped {description} ({location})"),
@@ -100,7 +100,7 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
 async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> ApplyResult {
     let (result, changes, error) = match requests::existing(cluster, topic).await {
         Err(error) => (ApplyStatus::Failed, Vec::new(), Some(Failure::from(error))),
-        Ok(existing) => match declared::plan(topic, existing.as_ref()) {
+        Ok(existing) => match config_files::plan(topic, existing.as_ref()) {
             Plan::Unchanged => (ApplyStatus::Unchanged, Vec::new(), None),
             Plan::Reject(reason) => (ApplyStatus::Failed, Vec::new(), Some(Failure::Input(reason))),
             Plan::Create => {
@@ -122,8 +122,8 @@ async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> Apply
 /// Lists a new topic's declared settings as changes.
 fn initial_settings(topic: &DeclaredTopic) -> Vec<Change> {
     let numbers = [
-        (declared::PARTITIONS, topic.partitions.map(|count| count.to_string())),
-        (declared::REPLICAS, topic.replicas.map(|count| count.to_string())),
+        (config_files::PARTITIONS, topic.partitions.map(|count| count.to_string())),
+        (config_files::REPLICAS, topic.replicas.map(|count| count.to_string())),
     ];
     let numbers = numbers.into_iter().filter_map(|(name, to)| to.map(|to| (name.to_string(), to)));
     let settings = topic.config.iter().map(|(name, value)| (name.clone(), value.clone()));

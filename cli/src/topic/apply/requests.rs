@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, PartitionMetadata, TopicMetadata, TopicPartition};
-use declared::{Change, DeclaredTopic, ExistingTopic, PARTITIONS};
+use config_files::{Change, DeclaredTopic, ExistingTopic, PARTITIONS};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 
@@ -24,7 +24,7 @@ pub(super) async fn existing(
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let replicas = declared::reported_factor(declared, replica_counts(cluster, &topic, declared).await?);
+    let replicas = config_files::reported_factor(declared, replica_counts(cluster, &topic, declared).await?);
     let config = configs::topic_overrides(cluster, name).await?;
     Ok(Some(ExistingTopic { partitions: topic.partition_count(), replicas, config }))
 }

@@ -55,7 +55,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "sweep-deletes-first-live-slice",
-        file: "libs/archive/src/references.rs",
+        file: "backup/archive/src/references.rs",
         find: "(slice.revision, slice.offsets.end) > (used.revision, used.start_offset)",
         replace: "(slice.revision, slice.offsets.start) >= (used.revision, used.start_offset)",
         package: "archive",
