@@ -1,4 +1,4 @@
-//! Tests that committed offsets survive power failures. The `state::group` state machine runs on a
+//! Tests that committed offsets survive power failures. The `coordinators::group` state machine runs on a
 //! `__consumer_offsets` partition, driven as the broker drives it (append the records, respond after the flush, replay
 //! at startup), with compaction in between.
 //!
@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use coordinators::coordinator_trait::{Machine, Now, ReplyTo};
+use coordinators::group::{
+    CommitPartition, CommitTopic, Committer, GroupConfig, GroupCoordinator, GroupRequest, GroupResponse,
+    OffsetCommitRequest, OffsetFetchGroup, OffsetFetchRequest, Topics,
+};
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use protocol::{ErrorCode, Uuid};
 use simdisk::{SimDisk, run_seeds};
-use state::coordinator_trait::{Machine, Now, ReplyTo};
-use state::group::{
-    CommitPartition, CommitTopic, Committer, GroupConfig, GroupCoordinator, GroupRequest, GroupResponse,
-    OffsetCommitRequest, OffsetFetchGroup, OffsetFetchRequest, Topics,
-};
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler, TopicPartition};
 
 const SEEDS: u64 = 600;

@@ -1,5 +1,4 @@
-//! The broker's pure state machines: cluster metadata, authorization, group and transaction coordination, share
-//! partitions, broker liveness and partition replication.
+//! The broker's pure state machines: cluster metadata, authorization, broker liveness and partition replication.
 //!
 //! This crate does no I/O, reads no clock, uses no randomness and never iterates in a nondeterministic order. The same
 //! inputs always give the same outputs, so it can be tested by seeded simulation.
@@ -7,11 +6,7 @@
 pub mod acl;
 pub mod authorizer;
 pub mod cluster;
-pub mod coordinator_trait;
-pub mod group;
 pub mod host_range;
 pub mod liveness;
 pub mod replica;
-pub mod share;
 mod string_table;
-pub mod transaction;

@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use state::coordinator_trait::Now;
+use coordinators::coordinator_trait::Now;
 use tracing::warn;
 
 use super::majority::{Comparison, Offsets};

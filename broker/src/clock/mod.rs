@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use state::coordinator_trait::Now;
+use coordinators::coordinator_trait::Now;
 use tokio::time::{Duration, Instant, sleep_until};
 
 pub(crate) use expiry::ExpiryClock;

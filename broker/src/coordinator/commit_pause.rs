@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::transaction::{ListRequest, TransactionRequest, TransactionResponse, TransactionState};
 use protocol::ErrorCode;
-use state::transaction::{ListRequest, TransactionRequest, TransactionResponse, TransactionState};
 use tokio::sync::{RwLockReadGuard, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::coordinators::expect_response;
+use super::routing::expect_response;
 use super::transaction::TransactionCoordinators;
 
 /// The longest pause. It normally lasts for a few flushes.

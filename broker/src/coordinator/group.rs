@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use protocol::{ErrorCode, Uuid};
-use re2::Pattern;
-use state::cluster::{ApiError, Image, OFFSETS_TOPIC};
-use state::group::{
+use coordinators::group::{
     GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, RebalanceEvent, RebalanceStage, ShareGroup,
     ShareGroupOperation, TopicMatcher,
 };
+use protocol::{ErrorCode, Uuid};
+use re2::Pattern;
+use state::cluster::{ApiError, Image, OFFSETS_TOPIC};
 use storage::TxnMarker;
 use tracing::info;
 
-use super::coordinators::{Coordinators, expect_response, partition_index_for_id};
 use super::handle::{CoordinatorResponseFuture, TransactionalRequest};
 use super::loading::{LoadTimes, RecordCodec};
+use super::routing::{Coordinators, expect_response, partition_index_for_id};
 use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::Cluster;

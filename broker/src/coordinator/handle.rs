@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
+use coordinators::coordinator_trait::Machine;
 use protocol::ErrorCode;
-use state::coordinator_trait::Machine;
 use storage::{TransactionCheck, TxnMarker, VerificationRequest};
 use tokio::sync::{Notify, mpsc, oneshot};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::group::{CommitPartition, CommitTopic, Committer, GroupRequest, OffsetCommitRequest};
 use state::cluster::{BrokerIncarnation, Command, Image, OFFSETS_TOPIC};
-use state::group::{CommitPartition, CommitTopic, Committer, GroupRequest, OffsetCommitRequest};
 use tokio::time::timeout;
 
 use crate::broker::Broker;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use coordinators::coordinator_trait::Machine;
 use protocol::records::{self, Batch};
-use state::coordinator_trait::Machine;
 use tokio::time::Instant;
 use tracing::{debug, info};
 

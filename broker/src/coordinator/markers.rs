@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::transaction::{MarkerResult, Partitions};
 use protocol::ErrorCode;
 use state::cluster::{NO_LEADER, OFFSETS_TOPIC};
-use state::transaction::{MarkerResult, Partitions};
 use storage::TxnMarker;
 use tokio::sync::oneshot;
 use tokio::time::timeout;

@@ -5,7 +5,6 @@
 //! `transaction.rs`.
 
 mod commit_pause;
-mod coordinators;
 mod group;
 mod handle;
 mod leadership;
@@ -16,6 +15,7 @@ mod marker_queues;
 mod markers;
 mod partition_errors;
 mod pausable_clock;
+mod routing;
 mod runtime;
 mod share;
 mod transaction;
@@ -27,12 +27,12 @@ mod verification;
 mod verification_tests;
 
 pub(crate) use commit_pause::CommitPause;
-pub(crate) use coordinators::expect_response;
 pub(crate) use group::{GROUP_LOAD_TIMES, GroupCoordinators};
 pub(crate) use handle::{CoordinatorResponseFuture, TransactionalRequest};
 pub(crate) use leadership::track_leadership;
 pub(crate) use loading::LoadTimes;
 pub(crate) use partition_errors::{PartitionCodes, each_partition, same_code_for_all};
+pub(crate) use routing::expect_response;
 pub(crate) use share::ShareCoordinators;
 pub(crate) use transaction::{TRANSACTION_LOAD_TIMES, TransactionCoordinators};
 pub(crate) use verification::{TxnProducer, TxnSupport};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use coordinators::transaction::Partitions;
 use protocol::ErrorCode;
-use state::transaction::Partitions;
 
 /// Error codes by topic and partition index.
 pub(crate) type PartitionCodes = BTreeMap<(String, i32), ErrorCode>;

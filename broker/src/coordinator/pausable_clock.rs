@@ -3,7 +3,7 @@
 //! Group members get no response until the log is durable, and most send nothing while they wait. Their sessions must
 //! not expire because of that wait. A flush of normal duration does not pause the clock.
 
-use state::coordinator_trait::Now;
+use coordinators::coordinator_trait::Now;
 
 /// How long a flush may take before the coordinator's clock pauses. The value is much longer than a normal flush and
 /// much shorter than any session timeout.

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use coordinators::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
-use state::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use storage::{AppendError, TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::{mpsc, oneshot};
 use tracing::{error, warn};
@@ -69,7 +69,7 @@ pub(crate) fn spawn<M, C>(
     clock: Clock,
     codec: C,
     new_machine: impl Fn() -> M + Send + 'static,
-    on_loaded: impl Fn(&mut M, state::coordinator_trait::Now, Duration) + Send + 'static,
+    on_loaded: impl Fn(&mut M, coordinators::coordinator_trait::Now, Duration) + Send + 'static,
     start_effect: impl Fn(M::Effect, &WeakCoordinatorHandle<M>, EffectGuard) + Send + Sync + 'static,
 ) -> CoordinatorHandle<M>
 where

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::partition::fixture::{DEADLINE, Fixture, FlushMode};
-use state::coordinator_trait::Now;
+use coordinators::coordinator_trait::Now;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::ErrorCode;
-use protocol::messages::share_state::{ShareStateRequest, ShareStateResponse};
-use state::cluster::{Image, SHARE_STATE_TOPIC};
-use state::share::{
+use coordinators::share::{
     DeliveryState, ShareCoordinator, ShareOperation, SharePartitionKey, ShareRequest, ShareResponse, ShareStateRecord,
     StoredState,
 };
+use protocol::ErrorCode;
+use protocol::messages::share_state::{ShareStateRequest, ShareStateResponse};
+use state::cluster::{Image, SHARE_STATE_TOPIC};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::coordinators::{Coordinators, expect_response, leader_for_id};
 use super::handle::CoordinatorResponseFuture;
 use super::loading::RecordCodec;
+use super::routing::{Coordinators, expect_response, leader_for_id};
 use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::{Cluster, LatencyClass};

@@ -6,22 +6,22 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use protocol::ErrorCode;
-use state::cluster::{Image, TRANSACTIONS_TOPIC};
-use state::transaction::{
+use coordinators::transaction::{
     Markers, MarkersWritten, TransactionCoordinator, TransactionEffect, TransactionRecord, TransactionRequest,
     TransactionResponse, TransactionVersion,
 };
+use protocol::ErrorCode;
+use state::cluster::{Image, TRANSACTIONS_TOPIC};
 use storage::TxnMarker;
 use tokio::sync::{Notify, RwLock};
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
-use super::coordinators::{Coordinators, leader_for_id};
 use super::group::GroupCoordinators;
 use super::handle::{CoordinatorHandle, CoordinatorResponseFuture, EffectGuard, WeakCoordinatorHandle};
 use super::loading::{LoadTimes, RecordCodec};
 use super::marker_queues::MarkerQueues;
+use super::routing::{Coordinators, leader_for_id};
 use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::Cluster;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use coordinators::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use protocol::ErrorCode;
-use state::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use storage::{TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;

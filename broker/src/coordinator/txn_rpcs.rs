@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use coordinators::transaction::{AddPartitionsRequest, Partitions};
 use protocol::ErrorCode;
 use protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use protocol::messages::{AddPartitionsToTxnRequest, WriteTxnMarkersRequest};
 use state::cluster::{Image, TRANSACTIONS_TOPIC};
-use state::transaction::{AddPartitionsRequest, Partitions};
 use storage::TxnMarker;
 
-use super::coordinators::leader_for_id;
 use super::partition_errors::{PartitionCodes, each_partition, same_code_for_all};
+use super::routing::leader_for_id;
 use crate::cluster::{Cluster, LatencyClass};
 
 /// Sends a transaction's commit or abort marker to the leader of `partitions`. Returns each partition's error code, or

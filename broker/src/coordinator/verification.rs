@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use protocol::ErrorCode;
-use state::transaction::{
+use coordinators::transaction::{
     AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
 };
+use protocol::ErrorCode;
 use storage::{TransactionCheck, Verification, VerificationRequest};
 
 use super::partition_errors::{PartitionCodes, same_code_for_all};

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use protocol::ErrorCode;
-use protocol::records::BatchBuilder;
-use state::cluster::TRANSACTIONS_TOPIC;
-use state::transaction::{
+use coordinators::transaction::{
     AddPartitionsRequest, EndTxnRequest, InitProducerIdRequest, Partitions, ProducerResponse, TransactionRequest,
     TransactionResponse, TransactionVersion,
 };
+use protocol::ErrorCode;
+use protocol::records::BatchBuilder;
+use state::cluster::TRANSACTIONS_TOPIC;
 use storage::TransactionCheck;
 use tempfile::TempDir;
 

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
+use coordinators::transaction::{
+    AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
+};
 use protocol::ErrorCode;
 use protocol::messages::AddOffsetsToTxnRequest;
 use protocol::messages::add_offsets_to_txn::*;
 use state::acl::{Operation, Resource};
 use state::cluster::OFFSETS_TOPIC;
-use state::transaction::{
-    AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
-};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;

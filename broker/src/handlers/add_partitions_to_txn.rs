@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use coordinators::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
 use protocol::ErrorCode;
 use protocol::messages::AddPartitionsToTxnRequest;
 use protocol::messages::add_partitions_to_txn::*;
 use state::acl::{Operation, Resource};
 use state::cluster::is_internal;
-use state::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::{PartitionCodes, each_partition, same_code_for_all};

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
+use coordinators::group::Topics;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource, ResourceType};
 use state::cluster::ApiError;
-use state::group::Topics;
 
 use crate::context::Context;
 

@@ -2,11 +2,11 @@
 //!
 //! v1 adds member types, for groups migrating from the classic protocol (KIP-1099).
 
+use coordinators::group::{ClassicGroupState, DescribedConsumer, DescribedConsumerGroup, GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::consumer_group_describe::*;
 use state::acl::{Operation, Resource};
 use state::cluster::Image;
-use state::group::{ClassicGroupState, DescribedConsumer, DescribedConsumerGroup, GroupRequest, GroupResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -71,7 +71,7 @@ pub(crate) async fn handle(
 async fn is_classic(context: &Context, group_id: &str) -> bool {
     let describe = GroupRequest::Describe(vec![group_id.to_owned()]);
     let Ok(pending) = context.broker.groups().submit(group_id, describe).await else { return false };
-    let exists = |group: &state::group::DescribedGroup| group.state != ClassicGroupState::Dead;
+    let exists = |group: &coordinators::group::DescribedGroup| group.state != ClassicGroupState::Dead;
     matches!(pending.await, Ok(GroupResponse::Describe(groups)) if groups.iter().any(exists))
 }
 
@@ -121,7 +121,7 @@ fn member(image: &Image, member: DescribedConsumer) -> Member {
 }
 
 /// Converts an assignment for the response. Omits deleted topics, which have no name and no consumers.
-fn assignment(image: &Image, assignment: state::group::Assignment) -> Assignment {
+fn assignment(image: &Image, assignment: coordinators::group::Assignment) -> Assignment {
     let topic = |(topic_id, partitions)| {
         let topic_name = image.topic_by_id(topic_id)?.name.to_string();
         Some(TopicPartitions { topic_id, topic_name, partitions })

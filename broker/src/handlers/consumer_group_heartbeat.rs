@@ -2,10 +2,10 @@
 //!
 //! In v1 the client generates its member id (KIP-1082) and may subscribe by regular expression.
 
+use coordinators::group::{Assignor, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::consumer_group_heartbeat::*;
 use state::acl::{Operation, Resource};
-use state::group::{Assignor, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRequest, GroupResponse};
 
 use crate::config::group_intervals;
 use crate::context::{Context, HandlerOutcome};

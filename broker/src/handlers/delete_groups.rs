@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
+use coordinators::group::{GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::DeleteGroupsRequest;
 use protocol::messages::delete_groups::*;
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;

@@ -2,11 +2,11 @@
 //!
 //! v3 adds authorized operations, v4 static members, and v6 GROUP_ID_NOT_FOUND for an unknown group (KIP-1043).
 
+use coordinators::group::{ClassicGroupState, GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::DescribeGroupsRequest;
 use protocol::messages::describe_groups::*;
 use state::acl::{Operation, Resource};
-use state::group::{ClassicGroupState, GroupRequest, GroupResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -51,7 +51,7 @@ fn error_result(group_id: String, error_code: ErrorCode) -> DescribedGroup {
     DescribedGroup { error_code, group_id, ..Default::default() }
 }
 
-fn describe(version: i16, group: state::group::DescribedGroup, authorized_operations: i32) -> DescribedGroup {
+fn describe(version: i16, group: coordinators::group::DescribedGroup, authorized_operations: i32) -> DescribedGroup {
     let missing = group.state == ClassicGroupState::Dead && version >= FIRST_NOT_FOUND_VERSION;
     let members = group.members.into_iter().map(|member| DescribedGroupMember {
         member_id: member.member_id,

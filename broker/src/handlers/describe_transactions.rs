@@ -1,10 +1,10 @@
 //! DescribeTransactions: the state of transactional ids (KIP-664).
 
+use coordinators::transaction::{DescribedTransaction, TransactionRequest, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions::*;
 use state::acl::{Operation, Resource};
-use state::transaction::{DescribedTransaction, TransactionRequest, TransactionResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;

@@ -5,10 +5,10 @@
 //!
 //! The response is sent once the decision is durable. Markers are written afterwards.
 
+use coordinators::transaction::{ProducerResponse, TransactionRequest, TransactionResponse, TransactionVersion};
 use protocol::messages::EndTxnRequest;
 use protocol::messages::end_txn::*;
 use state::acl::{Operation, Resource};
-use state::transaction::{ProducerResponse, TransactionRequest, TransactionResponse, TransactionVersion};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -24,7 +24,7 @@ pub(crate) async fn handle(context: Context, request: EndTxnRequest) -> HandlerO
     let bumps_epoch = context.version >= FIRST_EPOCH_BUMP_VERSION;
     HandlerOutcome::defer(async move {
         let end = |fresh_producer_id| {
-            TransactionRequest::EndTxn(state::transaction::EndTxnRequest {
+            TransactionRequest::EndTxn(coordinators::transaction::EndTxnRequest {
                 transactional_id: request.transactional_id.clone(),
                 producer_id: request.producer_id,
                 producer_epoch: request.producer_epoch,

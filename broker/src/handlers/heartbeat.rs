@@ -2,10 +2,10 @@
 //!
 //! v3 adds static members (KIP-345).
 
+use coordinators::group::{GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -16,7 +16,7 @@ pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> Handl
         return HandlerOutcome::Respond(response(code));
     }
     let group_id = request.group_id.clone();
-    let heartbeat = state::group::HeartbeatRequest {
+    let heartbeat = coordinators::group::HeartbeatRequest {
         group_id: request.group_id,
         generation_id: request.generation_id,
         member_id: request.member_id,

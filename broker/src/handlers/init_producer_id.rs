@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
+use coordinators::transaction::{ProducerResponse, TransactionRequest, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::InitProducerIdRequest;
 use protocol::messages::init_producer_id::*;
 use state::acl::{Operation, Resource, ResourceType};
-use state::transaction::{ProducerResponse, TransactionRequest, TransactionResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -35,7 +35,7 @@ pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> 
     }
     HandlerOutcome::defer(async move {
         let init = |fresh_producer_id| {
-            TransactionRequest::InitProducerId(state::transaction::InitProducerIdRequest {
+            TransactionRequest::InitProducerId(coordinators::transaction::InitProducerIdRequest {
                 transactional_id: transactional_id.clone(),
                 timeout_ms: request.transaction_timeout_ms,
                 producer_id: request.producer_id,

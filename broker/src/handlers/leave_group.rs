@@ -2,11 +2,11 @@
 //!
 //! v3 adds batching and removal by instance id (KIP-345). v5 adds the reason (KIP-800).
 
+use coordinators::group::{GroupRequest, GroupResponse, LeaveRequest, LeaveResponse, LeavingMember};
 use protocol::ErrorCode;
 use protocol::messages::LeaveGroupRequest;
 use protocol::messages::leave_group::*;
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse, LeaveRequest, LeaveResponse, LeavingMember};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;

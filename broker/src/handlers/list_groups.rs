@@ -2,11 +2,11 @@
 //!
 //! v4 adds states (KIP-518) and v5 types (KIP-848).
 
+use coordinators::group::{GroupRequest, GroupResponse, ListRequest};
 use protocol::ErrorCode;
 use protocol::messages::ListGroupsRequest;
 use protocol::messages::list_groups::*;
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse, ListRequest};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;

@@ -2,12 +2,12 @@
 //!
 //! v1 adds a duration filter (KIP-994) and v2 an id pattern (KIP-1152).
 
+use coordinators::transaction::{ListRequest, TransactionRequest, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::ListTransactionsRequest;
 use protocol::messages::list_transactions::*;
 use re2::{Pattern, PatternError};
 use state::acl::{Operation, Resource};
-use state::transaction::{ListRequest, TransactionRequest, TransactionResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -21,13 +21,13 @@ pub(crate) async fn handle(
         let error_code = ErrorCode::INVALID_REGULAR_EXPRESSION;
         return HandlerOutcome::Respond(ListTransactionsResponse { error_code, ..Default::default() });
     };
-    let is_known = |name: &String| state::transaction::TransactionState::from_name(name).is_some();
+    let is_known = |name: &String| coordinators::transaction::TransactionState::from_name(name).is_some();
     let (known, unknown_state_filters): (Vec<_>, Vec<_>) = request.state_filters.into_iter().partition(is_known);
     if known.is_empty() && !unknown_state_filters.is_empty() {
         return HandlerOutcome::Respond(ListTransactionsResponse { unknown_state_filters, ..Default::default() });
     }
     let list = ListRequest {
-        states: known.iter().filter_map(|name| state::transaction::TransactionState::from_name(name)).collect(),
+        states: known.iter().filter_map(|name| coordinators::transaction::TransactionState::from_name(name)).collect(),
         producer_ids: request.producer_id_filters,
         min_duration_ms: request.duration_filter,
     };

@@ -6,12 +6,12 @@
 //! v1 has the generation and a timestamp, and v2 to v4 a retention time. v6 adds leader epochs (KIP-320), v7 static
 //! members (KIP-345), v9 member epochs and v10 topic ids (KIP-848).
 
+use coordinators::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 use protocol::messages::OffsetCommitRequest;
 use protocol::messages::offset_commit::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::Image;
-use state::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -36,7 +36,7 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> Ha
     let group_id = request.group_id.clone();
     let result_templates: Vec<CommitTopicResult> =
         topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
-    let commit = state::group::OffsetCommitRequest {
+    let commit = coordinators::group::OffsetCommitRequest {
         group_id: request.group_id,
         committer: Committer {
             generation_id: request.generation_id_or_member_epoch,

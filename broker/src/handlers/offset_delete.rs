@@ -1,10 +1,10 @@
 //! OffsetDelete: deletes a group's offsets for topics that it is not subscribed to (KIP-496).
 
+use coordinators::group::{GroupRequest, GroupResponse, TopicPartitionIndexes};
 use protocol::ErrorCode;
 use protocol::messages::OffsetDeleteRequest;
 use protocol::messages::offset_delete::*;
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse, TopicPartitionIndexes};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
@@ -38,7 +38,7 @@ pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> Ha
         }
     }
     let group_id = request.group_id.clone();
-    let delete = state::group::OffsetDeleteRequest { group_id: request.group_id, topics: deletable };
+    let delete = coordinators::group::OffsetDeleteRequest { group_id: request.group_id, topics: deletable };
     match context.broker.groups().submit(&group_id, GroupRequest::OffsetDelete(delete)).await {
         Err(error_code) => HandlerOutcome::Respond(OffsetDeleteResponse { error_code, ..Default::default() }),
         Ok(receiver) => HandlerOutcome::defer(async move {

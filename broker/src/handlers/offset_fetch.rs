@@ -3,13 +3,13 @@
 //! From v2, null selects all topics. v5 adds leader epochs, v7 `require_stable` (KIP-447), v8 multiple groups
 //! (KIP-709), v9 member epochs and v10 topic ids (KIP-848).
 
+use coordinators::group::{
+    FetchedGroup, FetchedTopic, GroupRequest, GroupResponse, OffsetFetchGroup, TopicPartitionIndexes, Topics,
+};
 use protocol::messages::OffsetFetchRequest;
 use protocol::messages::offset_fetch::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
-use state::group::{
-    FetchedGroup, FetchedTopic, GroupRequest, GroupResponse, OffsetFetchGroup, TopicPartitionIndexes, Topics,
-};
 
 use super::offset_commit::topic_id;
 use crate::context::{Context, HandlerOutcome};
@@ -46,8 +46,11 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Han
             _ => RejectedTopics::new(),
         };
         let topics = group.topics.clone();
-        let fetch =
-            state::group::OffsetFetchRequest { groups: vec![group], require_stable, topics: existing_topics.clone() };
+        let fetch = coordinators::group::OffsetFetchRequest {
+            groups: vec![group],
+            require_stable,
+            topics: existing_topics.clone(),
+        };
         let receiver = match permitted {
             Ok(()) => context.broker.groups().submit(&group_id, GroupRequest::OffsetFetch(fetch)).await,
             Err(code) => Err(code),
@@ -142,7 +145,7 @@ fn failed_group(group_id: String, topics: Vec<TopicPartitionIndexes>, error: Err
 
 fn without_offsets(topic: TopicPartitionIndexes, error: ErrorCode) -> FetchedTopic {
     let partitions =
-        topic.partition_indexes.into_iter().map(|index| state::group::FetchedPartition::missing(index, error));
+        topic.partition_indexes.into_iter().map(|index| coordinators::group::FetchedPartition::missing(index, error));
     FetchedTopic { name: topic.name, topic_id: topic.topic_id, partitions: partitions.collect() }
 }
 

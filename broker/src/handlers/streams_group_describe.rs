@@ -2,11 +2,11 @@
 //!
 //! v1 adds the assignor's name and topology descriptions (KIP-1331), which Ottla does not store.
 
+use coordinators::group::{GroupRequest, GroupResponse, Topics};
 use protocol::ErrorCode;
 use protocol::messages::streams_group_describe::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{GroupRequest, GroupResponse, Topics};
 
 use super::authorization::default_error;
 use super::streams_group_heartbeat::check_group;

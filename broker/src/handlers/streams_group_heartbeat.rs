@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use coordinators::group::{GroupRequest, GroupResponse, StreamsHeartbeat, StreamsHeartbeatOutcome, Topics};
 use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::streams_group_heartbeat::*;
 use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, check_topic_name, is_internal};
-use state::group::{GroupRequest, GroupResponse, StreamsHeartbeat, StreamsHeartbeatOutcome, Topics};
 use tracing::warn;
 
 use super::authorization::default_error;

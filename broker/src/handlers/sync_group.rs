@@ -2,11 +2,11 @@
 //!
 //! v3 adds static members (KIP-345), and v5 the protocol type and name (KIP-559).
 
+use coordinators::group::{GroupRequest, GroupResponse, SyncRequest, Topics};
 use protocol::ErrorCode;
 use protocol::messages::SyncGroupRequest;
 use protocol::messages::sync_group::*;
 use state::acl::{Operation, Resource};
-use state::group::{GroupRequest, GroupResponse, SyncRequest, Topics};
 
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;

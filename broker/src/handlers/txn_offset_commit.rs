@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
+use coordinators::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 use protocol::messages::TxnOffsetCommitRequest;
 use protocol::messages::txn_offset_commit::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
-use state::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 use storage::{TransactionCheck, VerificationRequest};
 
 use super::offset_commit::{topic_result, with_code};
@@ -76,7 +76,7 @@ async fn commit(
     let producer = TxnProducer { transactional_id, producer_id, producer_epoch, txn_support, writer_class };
     let verified = broker.transactions().verify_partitions(&producer, &[(Arc::clone(&partition), NO_SEQUENCE)]).await;
     let check: TransactionCheck = verified.into_iter().next().unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))?;
-    let commit = state::group::TxnOffsetCommitRequest {
+    let commit = coordinators::group::TxnOffsetCommitRequest {
         group_id: request.group_id.clone(),
         producer_id,
         producer_epoch,

@@ -4,11 +4,11 @@
 //! v1 is flexible. v2 adds the transaction version (KIP-1228); with transaction version 2, a marker has a newer epoch
 //! than the records.
 
+use coordinators::transaction::Partitions;
 use protocol::ErrorCode;
 use protocol::messages::WriteTxnMarkersRequest;
 use protocol::messages::write_txn_markers::*;
 use state::acl::{Operation, Resource};
-use state::transaction::Partitions;
 use storage::TxnMarker;
 
 use crate::context::{Context, HandlerOutcome};

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use state::coordinator_trait::{Footprint, Headroom};
+use coordinators::coordinator_trait::{Footprint, Headroom};
 use tracing::warn;
 
 /// The estimated heap size of one producer's state in one partition.

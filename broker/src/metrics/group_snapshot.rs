@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use state::group::{GroupRequest, GroupResponse, ListRequest, OffsetFetchGroup, OffsetFetchRequest, Topics};
+use coordinators::group::{GroupRequest, GroupResponse, ListRequest, OffsetFetchGroup, OffsetFetchRequest, Topics};
 use tokio::time::timeout;
 
 use crate::broker::Broker;

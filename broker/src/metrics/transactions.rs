@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use state::transaction::{TransactionCounts, TransactionRequest, TransactionResponse, TransactionTotals};
+use coordinators::transaction::{TransactionCounts, TransactionRequest, TransactionResponse, TransactionTotals};
 use tokio::time::timeout;
 
 use super::exposition::Exposition;

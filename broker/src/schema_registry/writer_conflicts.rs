@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use client::ClientError;
+use coordinators::group::{GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::DescribeGroupsRequest;
 use serde::Deserialize;
 use state::cluster::OFFSETS_TOPIC;
-use state::group::{GroupRequest, GroupResponse};
 
 use super::{RetryLater, SchemaRegistry};
 use crate::cluster::LatencyClass;

@@ -5,10 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use coordinators::share::{AcquireRequest, AcquiredRange, LogBatch};
 use protocol::ErrorCode;
 use protocol::records::Batch;
 use protocol::wire::Records;
-use state::share::{AcquireRequest, AcquiredRange, LogBatch};
 use storage::{AbortedTransaction, ScannedBatch};
 use tracing::warn;
 

@@ -5,9 +5,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use coordinators::share::{Acknowledgement, AcquiredRange, SharePartition, SharePartitionKey};
 use protocol::ErrorCode;
 use state::cluster::ApiError;
-use state::share::{Acknowledgement, AcquiredRange, SharePartition, SharePartitionKey};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 

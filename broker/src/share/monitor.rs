@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::health::{self, Finding};
+use coordinators::group::{GroupRequest, GroupResponse, ListRequest, ShareGroupOperation};
 use state::cluster::SHARE_STATE_TOPIC;
-use state::group::{GroupRequest, GroupResponse, ListRequest, ShareGroupOperation};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;

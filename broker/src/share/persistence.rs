@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::share::{ShareOperation, SharePartition, StoredState};
 use protocol::ErrorCode;
-use state::share::{ShareOperation, SharePartition, StoredState};
 use tokio::time::sleep;
 use tracing::{info, warn};
 

@@ -1,7 +1,7 @@
 //! Reads how far a share group has come in its partitions.
 
+use coordinators::group::ShareGroup;
 use protocol::ErrorCode;
-use state::group::ShareGroup;
 
 use super::log_offsets::offsets;
 use super::registry::SharePartitions;

@@ -11,9 +11,9 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use coordinators::share::{AcknowledgeType, Acknowledgement, DeliverySummary, SharePartition, SharePartitionKey};
 use protocol::ErrorCode;
 use state::cluster::ApiError;
-use state::share::{AcknowledgeType, Acknowledgement, DeliverySummary, SharePartition, SharePartitionKey};
 
 use super::dead_letters::{DeadLetterCounts, DeadLetterQueues};
 use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader, base_bytes};

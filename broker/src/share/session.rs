@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use coordinators::share::SharePartitionKey;
 use protocol::ErrorCode;
-use state::share::SharePartitionKey;
 
 use super::leader::PendingSave;
 use super::registry::{SharePartitionLease, SharePartitions};

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::share::SharePartitionKey;
 use protocol::ErrorCode;
-use state::share::SharePartitionKey;
 use tokio::time::Instant;
 
 use super::registry::{SharePartitionLease, SharePartitions};

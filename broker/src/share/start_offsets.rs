@@ -7,9 +7,9 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
+use coordinators::group::{ShareGroup, ShareGroupOperation, Topics, UnstartedTopic};
+use coordinators::share::ShareOperation;
 use protocol::ErrorCode;
-use state::group::{ShareGroup, ShareGroupOperation, Topics, UnstartedTopic};
-use state::share::ShareOperation;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 use tracing::warn;

@@ -10,8 +10,8 @@ use protocol::messages::describe_share_group_offsets::{
 };
 use protocol::messages::{DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest};
 
-use state::group::ShareGroupOperation;
-use state::share::SharePartitionKey;
+use coordinators::group::ShareGroupOperation;
+use coordinators::share::SharePartitionKey;
 use tokio::time::timeout;
 
 use super::registry::SharePartitions;

@@ -19,13 +19,10 @@ mod controller;
 mod faults;
 mod log;
 mod log_reports;
-#[path = "../simulation/schedules.rs"]
-mod schedules;
 mod world;
 
-use test_support::seeds::Simulation;
+use test_support::seeds::{Simulation, run_schedules};
 
-use schedules::run_schedules;
 use world::{Outcome, Setup, World};
 
 const SIMULATION: Simulation =

@@ -8,12 +8,12 @@ use state::cluster::{
 };
 use state::liveness::{Heartbeat, LivenessConfig, TargetState};
 use state::replica::FollowerFetch;
+use test_support::event_counts;
 
 use crate::broker_process::{Broker, Process, ProcessId, Role, Task};
 use crate::checker::Checker;
 use crate::client::Client;
 use crate::controller::{Controller, Proposer};
-use crate::schedules::event_counts;
 
 pub(crate) const PARTITION: PartitionId = PartitionId { topic_id: Uuid([7; 16]), partition: 0 };
 pub(crate) const LIVENESS: LivenessConfig =

@@ -1,6 +1,7 @@
-//! Selects the seeds of randomized tests from the environment, and runs the `state` simulations over them.
+//! Selects the seeds of randomized tests from the environment, and runs the state machines' simulations over them.
 
 use std::fmt::Debug;
+use std::iter::Sum;
 
 const THREADS: u64 = 2;
 
@@ -26,7 +27,8 @@ impl Drop for ReproduceHint<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let ReproduceHint(Simulation { env_prefix, test, .. }, seed) = self;
-            eprintln!("reproduce: {env_prefix}_SEED={seed} cargo test -p state --test {test}");
+            let package = std::env::var("CARGO_PKG_NAME").map_or("--workspace".to_owned(), |name| format!("-p {name}"));
+            eprintln!("reproduce: {env_prefix}_SEED={seed} cargo test {package} --test {test}");
         }
     }
 }
@@ -58,4 +60,36 @@ impl Simulation {
     fn env_number(&self, suffix: &str) -> Option<u64> {
         env_number(&format!("{}_{suffix}", self.env_prefix))
     }
+}
+
+/// Declares a struct of `u64` event counts that can be summed over schedules.
+#[macro_export]
+macro_rules! event_counts {
+    ($name:ident { $($(#[$doc:meta])* $field:ident),+ $(,)? }) => {
+        /// Event counts, used to check the simulation's coverage.
+        #[derive(Debug, Default, PartialEq, Eq)]
+        pub(crate) struct $name {
+            $($(#[$doc])* pub(crate) $field: u64,)+
+        }
+
+        impl std::iter::Sum for $name {
+            fn sum<I: Iterator<Item = $name>>(outcomes: I) -> $name {
+                outcomes.fold($name::default(), |total, next| $name { $($field: total.$field + next.$field,)+ })
+            }
+        }
+    };
+}
+
+/// Runs the simulation's schedules. Returns the summed event counts and the number of schedules, which callers use to
+/// check that the scenarios under test occurred often enough. Returns `None` if environment variables selected too few
+/// schedules for that check.
+pub fn run_schedules<O: Debug + Send + Sum>(
+    simulation: &Simulation,
+    run: impl Fn(u64) -> O + Sync,
+) -> Option<(O, u64)> {
+    let outcomes = simulation.outcomes(run);
+    let runs = outcomes.len() as u64;
+    let total: O = outcomes.into_iter().sum();
+    println!("{runs} schedules: {total:?}");
+    (runs >= simulation.runs).then_some((total, runs))
 }

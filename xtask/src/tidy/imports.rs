@@ -14,6 +14,8 @@ struct CrateRules {
 }
 
 const CLOCKS: [&str; 2] = ["Instant::now", "SystemTime"];
+const NONDETERMINISM: &[&str] =
+    &["tokio", "std::fs", "std::net", "HashMap", "HashSet", "getrandom", "fastrand", CLOCKS[0], CLOCKS[1]];
 
 /// One row per crate. Dev-dependencies are unrestricted, so that a test can drive a crate through higher layers.
 const CRATE_RULES: &[CrateRules] = &[
@@ -23,21 +25,12 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
+    CrateRules { name: "state", dir: "state", may_import: &["protocol"], forbidden: NONDETERMINISM },
     CrateRules {
-        name: "state",
-        dir: "state",
-        may_import: &["protocol"],
-        forbidden: &[
-            "tokio",
-            "std::fs",
-            "std::net",
-            "HashMap",
-            "HashSet",
-            "getrandom",
-            "fastrand",
-            CLOCKS[0],
-            CLOCKS[1],
-        ],
+        name: "coordinators",
+        dir: "coordinators",
+        may_import: &["protocol", "state"],
+        forbidden: NONDETERMINISM,
     },
     CrateRules { name: "storage", dir: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
     CrateRules {
@@ -139,6 +132,7 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &[
             "protocol",
             "state",
+            "coordinators",
             "storage",
             "raft",
             "security",

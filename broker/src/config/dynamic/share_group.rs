@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use config_files::parse_duration_ms;
+use coordinators::share::DeliveryLimits;
 use protocol::ErrorCode;
 use state::cluster::{ApiError, ConfigResource, Image, check_topic_name};
-use state::share::DeliveryLimits;
 
 use crate::config::resolved::share_config::{GroupDefault, ShareConfig};
 

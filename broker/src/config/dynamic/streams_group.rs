@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use coordinators::group::StreamsSettings;
 use state::cluster::{ConfigResource, Image};
-use state::group::StreamsSettings;
 
 use crate::config::resolved::streams_config::StreamsConfig;
 

@@ -1,7 +1,7 @@
 //! The broker config keys that have an effect, with Kafka's names. Kafka keys without an effect are in `no_effect.rs`
 //! and `unsupported.rs`.
 
-use state::group::MigrationPolicy;
+use coordinators::group::MigrationPolicy;
 
 use super::key::ConfigType::{Boolean, Int, List, Long, Short, String};
 use super::key::{Check, ConfigKey as Key};

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::group::GroupConfig;
+use coordinators::transaction::TransactionConfig;
 use raft::{MultiNodeConfig, NodeRole, QuorumConfig};
 use security::Secret;
 use state::cluster::Image;
-use state::group::GroupConfig;
 use state::liveness::LivenessConfig;
-use state::transaction::TransactionConfig;
 use storage::SharedLimits;
 
 use super::backup_config::BackupConfig;

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use state::group::StreamsSettings;
+use coordinators::group::StreamsSettings;
 
 use super::typed_reader::TypedReader;
 

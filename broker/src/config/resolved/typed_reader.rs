@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use state::group::{Assignor, GroupConfig, MigrationPolicy};
-use state::transaction::TransactionConfig;
+use coordinators::group::{Assignor, GroupConfig, MigrationPolicy};
+use coordinators::transaction::TransactionConfig;
 
 use super::quota_windows::{QuotaWindows, SampleWindows};
 use super::subsystems::{CleanerConfig, DiskConfig, ReplicationThrottles, StateTopicConfig};

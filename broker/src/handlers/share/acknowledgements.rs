@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use coordinators::share::{AcknowledgeType, Acknowledgement};
 use protocol::ErrorCode;
 use state::acl::Operation;
 use state::cluster::ApiError;
-use state::share::{AcknowledgeType, Acknowledgement};
 use tokio::time::Instant;
 use tracing::debug;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use coordinators::group::{ShareGroupOperation, Topics, UnstartedTopic};
+use coordinators::share::ShareOperation;
 use protocol::messages::alter_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{ShareGroupOperation, Topics, UnstartedTopic};
-use state::share::ShareOperation;
 use tracing::info;
 
 use super::{check_group, error_fields, operate};

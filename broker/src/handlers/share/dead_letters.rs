@@ -1,8 +1,8 @@
 //! WriteDeadLetters and ResumeDeadLetters: the requests of other brokers that concern dead-letter queues.
 
+use coordinators::share::SharePartitionKey;
 use protocol::messages::resume_dead_letters::*;
 use protocol::messages::write_dead_letters::*;
-use state::share::SharePartitionKey;
 
 use super::error_fields;
 use crate::context::{Context, HandlerOutcome};

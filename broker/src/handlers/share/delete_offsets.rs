@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
+use coordinators::group::ShareGroupOperation;
+use coordinators::share::ShareOperation;
 use protocol::messages::delete_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::ShareGroupOperation;
-use state::share::ShareOperation;
 
 use super::{check_group, error_fields, operate};
 use crate::context::Context;

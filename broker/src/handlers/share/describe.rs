@@ -1,9 +1,9 @@
 //! ShareGroupDescribe: the state, members and assignments of share groups.
 
+use coordinators::group::{ShareGroupOperation, ShareMember};
 use protocol::messages::share_group_describe::*;
 use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, Image};
-use state::group::{ShareGroupOperation, ShareMember};
 
 use super::{check_group, operate};
 use crate::context::Context;

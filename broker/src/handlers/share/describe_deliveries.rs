@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use coordinators::share::DeliverySummary;
 use protocol::ErrorCode;
 use protocol::messages::describe_share_deliveries::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, Image};
-use state::share::DeliverySummary;
 use tokio::time::timeout;
 
 use super::check_group;

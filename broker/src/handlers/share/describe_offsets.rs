@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use coordinators::group::{ShareGroup, ShareGroupOperation};
 use protocol::messages::describe_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{ShareGroup, ShareGroupOperation};
 
 use super::{check_group, error_fields, operate};
 use crate::context::Context;

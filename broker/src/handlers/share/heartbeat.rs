@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use coordinators::group::{GroupRequest, GroupResponse, ShareHeartbeatRequest, ShareHeartbeatResponse, Topics};
 use protocol::ErrorCode;
 use protocol::messages::share_group_heartbeat::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{GroupRequest, GroupResponse, ShareHeartbeatRequest, ShareHeartbeatResponse, Topics};
 
 use super::{check_group, check_ids, invalid_request};
 use crate::broker::Broker;

@@ -12,10 +12,10 @@ pub(crate) mod fetch;
 pub(crate) mod heartbeat;
 pub(crate) mod state_operation;
 
+use coordinators::group::{ShareGroup, ShareGroupOperation};
 use protocol::ErrorCode;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-use state::group::{ShareGroup, ShareGroupOperation};
 
 use super::authorization::default_error;
 use crate::context::Context;

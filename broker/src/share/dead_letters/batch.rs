@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::iter::Peekable;
 
 use bytes::Bytes;
+use coordinators::share::{DeadLetterCause, DeadLetters};
 use protocol::ErrorCode;
 use protocol::records::{Batch, BatchBuilder, Header, Record, batches};
-use state::share::{DeadLetterCause, DeadLetters};
 
 use super::super::leader::ShareLeader;
 use super::problem::Problem;

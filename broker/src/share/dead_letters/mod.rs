@@ -14,9 +14,9 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use coordinators::share::{DeadLetters, ShareOperation};
 use security::escape;
 use state::cluster::Image;
-use state::share::{DeadLetters, ShareOperation};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tracing::warn;

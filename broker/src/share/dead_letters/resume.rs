@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinators::share::SharePartitionKey;
 use protocol::messages::resume_dead_letters::ResumeDeadLettersRequest;
 use state::cluster::{Image, SHARE_STATE_TOPIC};
-use state::share::SharePartitionKey;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
