@@ -1,7 +1,7 @@
 //! Compares a replica's log with tiered storage, and uploads the records whose objects are lost.
 //!
 //! Every replica does this for itself, because each evicts for itself and so any of them may have the last copy. It
-//! evicts nothing that a pending check has not reached (`partition/backup_state.rs`).
+//! evicts nothing that a pending check has not reached (`partition/tiering/backup_state.rs`).
 
 use std::collections::BTreeMap;
 use std::ops::Range;

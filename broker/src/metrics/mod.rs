@@ -1,6 +1,6 @@
 //! The Prometheus `/metrics` endpoint.
 //!
-//! Counters are plain atomics kept next to the code they measure (`partition/traffic.rs`, `partition/flusher.rs`,
+//! Counters are plain atomics kept next to the code they measure (`partition/traffic.rs`, `partition/flushing/flusher.rs`,
 //! `instruments/api.rs`, ...): one relaxed addition on the hot path, with no lock or allocation. A scrape reads them
 //! into a [`ScrapeView`] and streams the text in chunks; each submodule writes one group of names. A scrape therefore needs
 //! memory for the view and a few chunks, regardless of the output size.

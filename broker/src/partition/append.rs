@@ -10,8 +10,8 @@ use state::cluster::SHARE_STATE_TOPIC;
 use storage::{AppendError, AppendOrigin, LogAppendInfo, PartitionLog, TransactionCheck};
 use tokio::sync::oneshot;
 
-use super::flusher::FlushReason;
-use super::leader_state::CommitWaiter;
+use super::flushing::flusher::FlushReason;
+use super::replica::leader_state::CommitWaiter;
 use super::{DurabilityResult, Partition, TrafficMetric};
 use crate::clock::wall_ms;
 use crate::disk_pool::{self, InlineWritePermit, WriterClass};

@@ -1,48 +1,18 @@
 //! The broker's partitions: each combines a log, a replication role and the requests waiting on it.
 
 mod append;
-mod apply_metadata;
-mod backup_state;
-mod change_feed;
-mod checkpoints;
-mod cleaner;
-mod dir_moves;
-#[cfg(test)]
-mod dir_moves_tests;
-mod disk_space;
-mod disk_stall;
-mod expired_lease;
-mod fetch_from_follower;
 #[cfg(test)]
 pub(crate) mod fixture;
-mod flush_pool;
-mod flush_schedule;
-mod flusher;
-mod follower;
-mod housekeeping;
-mod journal;
-mod leader_state;
-mod leadership_transfer;
-mod local_dir;
-mod log_location;
-mod log_repair;
-mod log_start;
-mod placement;
+mod flushing;
+mod log_dirs;
+mod maintenance;
 mod read;
 mod registry;
-mod repair_state;
-mod replication_queues;
-#[cfg(test)]
-mod replication_tests;
-mod restored_log;
-mod retention;
-mod retention_defaults;
-mod role;
-mod scrubber;
+mod repair;
+mod replica;
 #[cfg(test)]
 mod tests;
-mod tiered_read;
-mod total_retention;
+mod tiering;
 mod traffic;
 mod transactions;
 mod verified_read;
@@ -61,38 +31,38 @@ use crate::config::{SchemaValidation, TopicConfig};
 use crate::remote::RemoteStorage;
 
 pub(crate) use append::{AppendJob, ResponseIndex, append_batches, try_append_inline};
-pub(crate) use backup_state::{CompactionPause, TierCheck};
-pub(crate) use change_feed::{ChangeFeed, PartitionKey};
-pub(crate) use checkpoints::run_checkpointer;
-pub(crate) use cleaner::{CLEANER_STATS, Cleaner};
-pub(crate) use dir_moves::run_dir_moves;
-pub(crate) use disk_space::DiskSpace;
-pub(crate) use disk_stall::run_disk_watchdog;
-pub(crate) use flusher::{FLUSH_STATS, Flusher};
-pub(crate) use follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
-pub(crate) use housekeeping::run_housekeeping;
-pub(crate) use journal::run_journal;
-pub(crate) use leadership_transfer::LeadershipTransfer;
-pub(crate) use local_dir::LocalDir;
+pub(crate) use flushing::checkpoints::run_checkpointer;
+pub(crate) use flushing::flusher::{FLUSH_STATS, Flusher};
+pub(crate) use flushing::journal::run_journal;
+pub(crate) use log_dirs::dir_moves::run_dir_moves;
+pub(crate) use log_dirs::disk_space::DiskSpace;
+pub(crate) use log_dirs::disk_stall::run_disk_watchdog;
+pub(crate) use log_dirs::local_dir::LocalDir;
+pub(crate) use maintenance::cleaner::{CLEANER_STATS, Cleaner};
+pub(crate) use maintenance::housekeeping::run_housekeeping;
+pub(crate) use maintenance::retention_defaults::{KnownDefaults, RetentionDefaults};
+pub(crate) use maintenance::total_retention::TotalRetention;
 pub(crate) use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
 };
 pub(crate) use registry::Partitions;
-pub(crate) use repair_state::RepairStage;
-pub(crate) use replication_queues::{IsrProposal, ReplicationQueues};
-pub(crate) use retention_defaults::{KnownDefaults, RetentionDefaults};
-pub(crate) use scrubber::{SCRUB_STATS, run_scrubber};
-pub(crate) use tiered_read::TieredRead;
-pub(crate) use total_retention::TotalRetention;
+pub(crate) use repair::repair_state::RepairStage;
+pub(crate) use repair::scrubber::{SCRUB_STATS, run_scrubber};
+pub(crate) use replica::change_feed::{ChangeFeed, PartitionKey};
+pub(crate) use replica::follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
+pub(crate) use replica::leadership_transfer::LeadershipTransfer;
+pub(crate) use replica::replication_queues::{IsrProposal, ReplicationQueues};
+pub(crate) use tiering::backup_state::{CompactionPause, TierCheck};
+pub(crate) use tiering::tiered_read::TieredRead;
 pub(crate) use traffic::{ALL_TRAFFIC, TRAFFIC_METRIC_COUNT, Traffic, TrafficMetric};
 pub(crate) use transactions::{append_markers, begin_verifications};
 pub(crate) use verified_read::VerifiedRead;
 pub(crate) use waiters::{DurabilityResult, DurabilityWaiters, FetchWaiter, FetchWaiters};
 
-use change_feed::ChangeFeeds;
-use flusher::FlushReason;
-use log_location::LogLocations;
-use role::Role;
+use flushing::flusher::FlushReason;
+use log_dirs::log_location::LogLocations;
+use replica::change_feed::ChangeFeeds;
+use replica::role::Role;
 
 /// State shared by all partitions of this broker.
 pub(crate) struct SharedState {
@@ -101,11 +71,11 @@ pub(crate) struct SharedState {
     /// `None` on a standalone node.
     retention_defaults: Mutex<Option<Arc<KnownDefaults>>>,
     /// The stalled disk operation, while there is one.
-    stall: Mutex<Option<disk_stall::Stall>>,
+    stall: Mutex<Option<log_dirs::disk_stall::Stall>>,
     /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. While set,
     /// replicated partitions accept only acks=all writes.
     is_image_stale: AtomicBool,
-    suspects: scrubber::SuspectOffsets,
+    suspects: repair::scrubber::SuspectOffsets,
     /// Set at startup if there is an `ottla.bucket`.
     remote: OnceLock<Arc<RemoteStorage>>,
 }
@@ -142,10 +112,10 @@ pub(crate) struct Partition {
     leader_high_watermark: AtomicI64,
     role: Mutex<Role>,
     locations: LogLocations,
-    log_start: log_start::LogStartState,
-    full_replication: retention::FullReplication,
+    log_start: replica::log_start::LogStartState,
+    full_replication: maintenance::retention::FullReplication,
     replicas: Mutex<Vec<i32>>,
-    backup: backup_state::BackupState,
+    backup: tiering::backup_state::BackupState,
     shared: Arc<SharedState>,
     /// `ottla.durability`: whether acks=all waits for the disk.
     fsync: AtomicBool,
@@ -156,7 +126,7 @@ pub(crate) struct Partition {
     /// Whether produced batches need a Schema Registry check.
     needs_schema_check: AtomicBool,
     /// The flusher queues that already contain this partition.
-    queued_flushes: flusher::QueuedFlushes,
+    queued_flushes: flushing::flusher::QueuedFlushes,
     /// Whether a leadership transfer is in progress.
     is_transferring_leadership: AtomicBool,
     /// Whether the partition is queued for a check for lagging ISR members.
@@ -187,16 +157,16 @@ impl Partition {
             leader_high_watermark: AtomicI64::new(0),
             role: Mutex::new(Role::Unassigned),
             locations: LogLocations::new(log, dir),
-            log_start: log_start::LogStartState::default(),
-            full_replication: retention::FullReplication::default(),
+            log_start: replica::log_start::LogStartState::default(),
+            full_replication: maintenance::retention::FullReplication::default(),
             replicas: Mutex::default(),
-            backup: backup_state::BackupState::new(),
+            backup: tiering::backup_state::BackupState::new(),
             shared,
             fsync: AtomicBool::new(true),
             flush_messages: AtomicI64::new(i64::MAX),
             flush_immediately: AtomicBool::new(false),
             needs_schema_check: AtomicBool::new(false),
-            queued_flushes: flusher::QueuedFlushes::default(),
+            queued_flushes: flushing::flusher::QueuedFlushes::default(),
             is_transferring_leadership: AtomicBool::new(false),
             is_lag_check_queued: AtomicBool::new(false),
             fetch_waiters: FetchWaiters::default(),
@@ -332,7 +302,7 @@ impl Partition {
             Ok(durable_offset) => {
                 log.close_excess_files();
                 self.on_durable(durable_offset);
-                if self.log().uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
+                if self.log().uncheckpointed_bytes() >= flushing::checkpoints::CHECKPOINT_BYTES {
                     self.dir().checkpoint_due.notify_one();
                 }
                 Ok(())
@@ -378,7 +348,8 @@ impl Partition {
         self.fsync.store(config.fsync, Ordering::Release);
         let messages = config.flush_messages.and_then(|messages| i64::try_from(messages).ok());
         self.flush_messages.store(messages.unwrap_or(i64::MAX), Ordering::Release);
-        let immediately = config.flush_ms.is_some_and(|ms| u128::from(ms) < flusher::BACKGROUND_INTERVAL.as_millis());
+        let immediately =
+            config.flush_ms.is_some_and(|ms| u128::from(ms) < flushing::flusher::BACKGROUND_INTERVAL.as_millis());
         self.flush_immediately.store(immediately, Ordering::Release);
         let is_validated = config.schema_validation != SchemaValidation::default();
         self.needs_schema_check.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
@@ -401,7 +372,7 @@ impl Partition {
     fn request_background_flush(self: &Arc<Self>) {
         // Flush without waiting for the periodic flush if much data is unflushed. Writing a large backlog at once would
         // occupy the disk and delay the flushes that requests are waiting for.
-        let is_backlog_large = self.log().unflushed_bytes() >= flusher::BACKGROUND_MAX_BYTES;
+        let is_backlog_large = self.log().unflushed_bytes() >= flushing::flusher::BACKGROUND_MAX_BYTES;
         let immediately = is_backlog_large || self.flush_immediately.load(Ordering::Acquire);
         self.request_flush(if immediately { FlushReason::Backlog } else { FlushReason::Periodic });
     }

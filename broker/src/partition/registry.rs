@@ -18,8 +18,8 @@ use storage::dir_set::DirSet;
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{debug, error, warn};
 
-use super::dir_moves::MoveState;
-use super::repair_state::{RepairStage, Repairs};
+use super::log_dirs::dir_moves::MoveState;
+use super::repair::repair_state::{RepairStage, Repairs};
 use super::{LocalDir, Partition, PartitionKey, ReplicationQueues, SharedState};
 use crate::clock::{Clock, ExpiryClock};
 use crate::config::{BrokerConfig, TopicConfig};

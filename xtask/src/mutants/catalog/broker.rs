@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "reserve-ignored",
-        file: "broker/src/partition/disk_space.rs",
+        file: "broker/src/partition/log_dirs/disk_space.rs",
         find: "let admitted = above_reserve >= bytes;",
         replace: "let admitted = free >= bytes;",
         package: "broker",
@@ -185,12 +185,12 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "total-retention-deletes-offsets",
-        file: "broker/src/partition/total_retention.rs",
+        file: "broker/src/partition/maintenance/total_retention.rs",
         find: "            true => Vec::new(),",
         replace: "            true => partition.log().deletable_segments(),",
         package: "broker",
         target: "lib",
-        test: "partition::total_retention::tests::internal_compacted_and_active_segments_count_but_are_not_deleted",
+        test: "partition::maintenance::total_retention::tests::internal_compacted_and_active_segments_count_but_are_not_deleted",
         consequence: "committed offsets are deleted to free space",
     },
     Mutant {

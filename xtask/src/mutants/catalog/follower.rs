@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "follower-applies-retention",
-        file: "broker/src/partition/retention.rs",
+        file: "broker/src/partition/maintenance/retention.rs",
         find: "topic.delete && self.is_leader()",
         replace: "topic.delete",
         package: "ottla",
@@ -85,7 +85,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "follower-log-start-not-saved",
-        file: "broker/src/partition/log_start.rs",
+        file: "broker/src/partition/replica/log_start.rs",
         find: "is_unsaved.store(true,",
         replace: "is_unsaved.store(false,",
         package: "ottla",

@@ -1,0 +1,7 @@
+//! Makes appends durable: group commit, the write-ahead journal and checkpoints.
+
+pub(super) mod checkpoints;
+mod flush_pool;
+mod flush_schedule;
+pub(super) mod flusher;
+pub(super) mod journal;

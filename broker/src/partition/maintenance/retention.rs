@@ -1,0 +1,77 @@
+//! What a replica may remove from its log.
+//!
+//! Only the leader deletes records, and the followers adopt its log start offset. A follower's clock therefore costs no
+//! records, even if it later becomes the leader. A broker's own defaults count only as far as most replicas share them
+//! (`retention_defaults.rs`).
+
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+
+use state::cluster::PartitionState;
+use storage::{LocalRetention, LogConfig, StorageError};
+
+use crate::clock::wall_ms;
+use crate::partition::Partition;
+
+/// How far all replicas of a partition are known to have fetched.
+#[derive(Default)]
+pub(in crate::partition) struct FullReplication {
+    is_isr_full: AtomicBool,
+    /// A high watermark from when the ISR was full.
+    end_offset: AtomicI64,
+}
+
+impl Partition {
+    pub(in crate::partition) fn note_isr(&self, state: &PartitionState) {
+        self.note_replicas(&state.replicas);
+        self.full_replication.is_isr_full.store(state.isr.len() == state.replicas.len(), Ordering::Release);
+    }
+
+    /// The offset from which compaction must keep tombstones and transaction markers. A replica that missed them would keep
+    /// the deleted keys, and commit the aborted records with the producer's next marker.
+    pub(in crate::partition) fn fully_replicated_end_offset(&self) -> i64 {
+        let (high_watermark, state) = (self.high_watermark(), &self.full_replication);
+        if !self.is_replicated() || state.is_isr_full.load(Ordering::Acquire) {
+            state.end_offset.store(high_watermark, Ordering::Release);
+        }
+        state.end_offset.load(Ordering::Acquire)
+    }
+
+    /// Removes the segments that exceed the topic's retention, or its local retention. With a backup, it keeps those
+    /// that are not in a restore point or in tiered storage yet. Blocks on the disk.
+    pub(super) fn apply_retention(&self) -> Result<usize, StorageError> {
+        let Some(retention) = self.local_retention() else {
+            return self.apply_retention_below(self.restorable_end_offset());
+        };
+        if self.is_leader() && self.log_start_offset() > self.log().log_start_offset() {
+            self.log().advance_log_start_offset(self.log_start_offset(), wall_ms())?;
+        }
+        // Every replica evicts for itself, because the records stay in the bucket.
+        let expiry_ms = self.expire_producers();
+        let retention = LocalRetention { age_ms: expiry_ms.and(retention.age_ms), ..retention };
+        self.log().apply_local_retention(retention, self.evictable_end_offset(), expiry_ms.unwrap_or_else(wall_ms))
+    }
+
+    /// Applies the topic's retention to the records below `end_offset`. Blocks on the disk.
+    pub(super) fn apply_retention_below(&self, end_offset: i64) -> Result<usize, StorageError> {
+        let (topic, expiry_ms) = (self.log().config(), self.expire_producers());
+        let (age_ms, retention_bytes) = self.agreed_retention(&topic);
+        let config = LogConfig {
+            delete: topic.delete && self.is_leader(),
+            retention_ms: expiry_ms.and(age_ms),
+            retention_bytes,
+            ..LogConfig::clone(&topic)
+        };
+        let segments = self.log().apply_retention_below(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms))?;
+        if segments > 0 {
+            self.feeds.notify(self.key());
+        }
+        Ok(segments)
+    }
+
+    /// Drops the state of idle producers, and returns the time by which they expired. `None` if nothing may expire.
+    fn expire_producers(&self) -> Option<i64> {
+        let now_ms = self.expiry_clock().now_ms()?;
+        self.log().expire_producers(now_ms, self.log().config().producer_id_expiration_ms);
+        Some(now_ms)
+    }
+}

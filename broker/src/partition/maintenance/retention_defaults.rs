@@ -1,0 +1,142 @@
+//! Limits a broker's retention defaults to what a majority of a partition's replicas would apply.
+//!
+//! A topic's own settings are in the metadata, but defaults can come from each broker's file. One wrong file would otherwise
+//! delete the records of every replica once that broker leads.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use state::cluster::Image;
+use storage::LogConfig;
+
+use crate::config::VolumeShare;
+use crate::mutex::lock;
+use crate::partition::{Partition, Partitions};
+
+/// Total size limits count as the same up to this factor, because brokers' disks differ.
+const LIMIT_FACTOR_MAX: u64 = 2;
+
+/// The settings by which a broker removes records of topics that have none of their own. The default removes nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RetentionDefaults {
+    /// Whether `log.cleanup.policy` has `compact`.
+    pub(crate) compacts: bool,
+    /// `log.retention.ms` or its synonyms.
+    pub(crate) age_ms: Option<u64>,
+    /// `log.retention.bytes`.
+    pub(crate) size_bytes: Option<u64>,
+    /// `ottla.log.retention.total.bytes`.
+    pub(crate) total_limit: Option<VolumeShare>,
+}
+
+/// What a member of a cluster knows of the brokers' defaults.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct KnownDefaults {
+    pub(crate) own: RetentionDefaults,
+    /// Lacks the brokers that have been down since this one started.
+    pub(crate) others: BTreeMap<i32, RetentionDefaults>,
+}
+
+impl KnownDefaults {
+    /// Returns the defaults of a partition's replicas on other brokers. One that is unknown is assumed to have what all known
+    /// ones have, and otherwise to keep everything. It does not count if no other broker can object and the disk
+    /// `is_nearly_full`.
+    fn of_replicas(&self, broker_ids: &[i32], is_nearly_full: impl Fn() -> bool) -> Vec<RetentionDefaults> {
+        let assumed = || match self.others.values().next() {
+            Some(first) if self.others.values().all(|other| other == first) => Some(*first),
+            None if is_nearly_full() => None,
+            _ => Some(RetentionDefaults::default()),
+        };
+        broker_ids.iter().filter_map(|id| self.others.get(id).copied().or_else(assumed)).collect()
+    }
+}
+
+impl Partitions {
+    pub(crate) fn set_retention_defaults(&self, defaults: KnownDefaults) {
+        let mut known = lock(&self.shared.retention_defaults);
+        if known.as_deref() != Some(&defaults) {
+            *known = Some(Arc::new(defaults));
+            self.dirs().iter().for_each(|dir| dir.total_retention.request_check());
+        }
+    }
+}
+
+impl Partition {
+    pub(super) fn note_replicas(&self, replicas: &[i32]) {
+        replicas.clone_into(&mut lock(&self.replicas));
+    }
+
+    /// This broker's defaults, and those of all replicas that count. `None` on a standalone node.
+    fn retention_defaults(&self) -> Option<(RetentionDefaults, Vec<RetentionDefaults>)> {
+        let known = lock(&self.shared.retention_defaults).clone()?;
+        let (own, others): (Vec<i32>, Vec<i32>) =
+            lock(&self.replicas).iter().partition(|id| **id == self.shared.replication_queues.node_id);
+        let mut all = known.of_replicas(&others, || self.dir().space.is_scarce());
+        all.extend(own.iter().map(|_| known.own));
+        Some((known.own, all))
+    }
+
+    /// Whether a majority of the replicas has defaults for which `agrees(own, theirs)` holds.
+    fn is_agreed(&self, agrees: impl Fn(&RetentionDefaults, &RetentionDefaults) -> bool) -> bool {
+        self.retention_defaults()
+            .is_none_or(|(own, all)| all.iter().filter(|theirs| agrees(&own, theirs)).count() * 2 > all.len())
+    }
+
+    /// Returns `retention.ms` and `retention.bytes` as they apply now. One that is this broker's default is raised to what
+    /// a majority has.
+    pub(crate) fn agreed_retention(&self, topic: &LogConfig) -> (Option<u64>, Option<u64>) {
+        let retention_ms = topic.retention_ms.filter(|_| !self.is_retention_held());
+        let Some((own, all)) = self.retention_defaults() else { return (retention_ms, topic.retention_bytes) };
+        let agreed = |value: Option<u64>, default: fn(&RetentionDefaults) -> Option<u64>| {
+            let mut limits: Vec<u64> = all.iter().map(|theirs| default(theirs).unwrap_or(u64::MAX)).collect();
+            limits.sort_unstable();
+            let majority = limits.get(limits.len() / 2).copied().filter(|_| value == default(&own));
+            value.map(|value| value.max(majority.unwrap_or(0))).filter(|value| *value < u64::MAX)
+        };
+        (
+            agreed(retention_ms, |defaults| defaults.age_ms),
+            agreed(topic.retention_bytes, |defaults| defaults.size_bytes),
+        )
+    }
+
+    /// Whether a `cleanup.policy` with `compact` is the cluster's, and not just this broker's default.
+    pub(super) fn may_compact(&self, image: &Image) -> bool {
+        let is_topic_setting =
+            image.topic_configs(self.topic()).is_some_and(|configs| configs.contains_key("cleanup.policy"));
+        is_topic_setting || self.is_internal() || self.is_agreed(|_, theirs| theirs.compacts)
+    }
+
+    /// Whether most replicas' brokers have a total size limit like this broker's, or a lower one.
+    pub(super) fn is_total_limit_agreed(&self) -> bool {
+        self.is_agreed(|own, theirs| match (own.total_limit, theirs.total_limit) {
+            (Some(VolumeShare::Bytes(own)), Some(VolumeShare::Bytes(theirs))) => theirs / LIMIT_FACTOR_MAX <= own,
+            (Some(VolumeShare::Percent(own)), Some(VolumeShare::Percent(theirs))) => {
+                u64::from(theirs) / LIMIT_FACTOR_MAX <= u64::from(own)
+            }
+            // Either limits of different kinds, or a limit that was set a moment ago and is not compared yet.
+            _ => false,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replica_that_is_down_never_confirms_a_default_that_only_this_broker_has() {
+        let with_age = |age_ms| RetentionDefaults { age_ms: Some(age_ms), ..RetentionDefaults::default() };
+        let assumed = |others: &[(i32, u64)], is_nearly_full: bool| {
+            let others = others.iter().map(|(id, age_ms)| (*id, with_age(*age_ms))).collect();
+            KnownDefaults { own: with_age(1), others }.of_replicas(&[9], || is_nearly_full)
+        };
+        let keeps_everything = [RetentionDefaults::default()];
+        assert_eq!(assumed(&[], false), keeps_everything);
+        assert_eq!(assumed(&[], true), []);
+        for is_nearly_full in [false, true] {
+            assert_eq!(assumed(&[(2, 500), (3, 500)], is_nearly_full), [with_age(500)]);
+            assert_eq!(assumed(&[(2, 1), (3, 500)], is_nearly_full), keeps_everything);
+            assert_eq!(assumed(&[(2, 1), (9, 700)], is_nearly_full), [with_age(700)]);
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Finds damaged logs, and does the local steps of their repair.
+
+mod log_repair;
+pub(super) mod repair_state;
+pub(super) mod scrubber;

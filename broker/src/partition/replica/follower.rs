@@ -1,0 +1,250 @@
+//! The follower side of a partition: builds fetch requests and applies the leader's responses to the log.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use protocol::ErrorCode;
+use state::cluster::{BrokerIncarnation, LogSummary, is_internal};
+use state::replica::{FollowerFetch, FollowerStep, LeaderResponse, PartitionFollower};
+use storage::{AppendError, StorageError};
+use tracing::{error, info, warn};
+
+use super::log_start::save_log_starts;
+use super::role::Role;
+use crate::clock::wall_ms;
+use crate::disk_pool::{self, InlineWritePermit, WriterClass};
+use crate::mutex::lock;
+use crate::partition::flushing::flusher::FlushReason;
+use crate::partition::{DurabilityResult, Partition};
+
+/// A follower's fetch position for one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FetchPosition {
+    pub(crate) fetch: FollowerFetch,
+    /// The follower's log start offset, or 0 while it must not confirm that.
+    pub(crate) log_start: i64,
+}
+
+/// The leader's response for one partition, and the result of applying it.
+pub(crate) struct FetchedPartition {
+    pub(crate) partition: Arc<Partition>,
+    pub(crate) position: FetchPosition,
+    pub(crate) response: LeaderResponse,
+    /// Whole batches, in order. If the log is to start at the end of tiered storage, the producer snapshot there.
+    pub(crate) batches: Bytes,
+    /// `None` until the response has been applied.
+    pub(crate) result: Option<Result<(), AppendError>>,
+}
+
+/// Applies the responses in order, inline if that is quick and otherwise on a blocking thread.
+pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec<FetchedPartition> {
+    let can_apply_inline = |fetched: &FetchedPartition| {
+        let local_start = fetched.partition.log().log_start_offset();
+        let is_append =
+            matches!(fetched.response, LeaderResponse::Records { log_start, .. } if log_start <= local_start);
+        is_append
+            && !fetched.partition.has_unsaved_log_start()
+            && (fetched.batches.is_empty()
+                || fetched.partition.log().can_append_without_blocking(fetched.batches.len()))
+    };
+    {
+        let permit = InlineWritePermit::try_acquire();
+        if permit.is_some() && responses.iter().all(can_apply_inline) {
+            responses.iter_mut().for_each(FetchedPartition::apply);
+            return responses;
+        }
+    }
+    let applied = disk_pool::run(WriterClass::Followers, move || {
+        responses.iter_mut().for_each(FetchedPartition::apply);
+        save_log_starts(&mut responses);
+        responses
+    });
+    // This fails if the blocking task was cancelled, which happens only when the runtime shuts down.
+    applied.await.unwrap_or_default()
+}
+
+/// Flushes the logs in one group commit for each directory, and returns each result.
+pub(crate) async fn flush_all(partitions: &[Arc<Partition>]) -> Vec<DurabilityResult> {
+    let mut waits = Vec::with_capacity(partitions.len());
+    for partition in partitions {
+        waits.push(partition.durability_waiters.register(partition.log_end_offset()));
+    }
+    let mut unqueued: Vec<_> =
+        partitions.iter().filter(|partition| partition.queued_flushes.mark(FlushReason::Awaited)).collect();
+    while let Some(dir) = unqueued.first().map(|first| first.dir()) {
+        let in_dir: Vec<_> = unqueued.extract_if(.., |partition| Arc::ptr_eq(partition.dir(), dir)).collect();
+        dir.flusher.enqueue(FlushReason::Awaited, in_dir);
+    }
+    let mut flushed = Vec::with_capacity(waits.len());
+    for wait in waits {
+        flushed.push(wait.await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
+    }
+    flushed
+}
+
+impl FetchedPartition {
+    fn apply(&mut self) {
+        let batches = std::mem::take(&mut self.batches);
+        self.result = Some(self.partition.apply_response(&self.position, self.response, batches));
+    }
+}
+
+impl Partition {
+    /// The next fetch to send to `leader`, or `None` if this replica does not follow it.
+    pub(crate) fn next_fetch(&self, leader: i32, replica: BrokerIncarnation) -> Option<FetchPosition> {
+        let role = lock(&self.role);
+        let Role::Follower { leader: followed, follower } = &*role else { return None };
+        // Do not fetch while the log rejects writes, because the contents of a failed disk are unknown.
+        if *followed != leader || self.is_offline() {
+            return None;
+        }
+        let log = self.log_range(self.log().last_epoch());
+        let log_start = if self.withholds_log_start() { 0 } else { log.start };
+        Some(FetchPosition { fetch: follower.fetch(replica, log), log_start })
+    }
+
+    /// Whether the leader may count all local records as replicated: either the topic does not require fsync, or they
+    /// have been flushed.
+    pub(crate) fn meets_durability(&self) -> bool {
+        !self.fsync.load(Ordering::Acquire) || self.log().durable_offset() >= self.log_end_offset()
+    }
+
+    /// The number of offsets between the log end and the leader's last reported high watermark.
+    pub(crate) fn lag(&self) -> i64 {
+        (self.leader_high_watermark.load(Ordering::Relaxed) - self.log_end_offset()).max(0)
+    }
+
+    /// Applies the leader's response for this partition to the log. Blocks on the disk.
+    fn apply_response(
+        self: &Arc<Self>,
+        position: &FetchPosition,
+        response: LeaderResponse,
+        batches: Bytes,
+    ) -> Result<(), AppendError> {
+        let _pinned = self.locations.pin();
+        // Hold the lock throughout, so that becoming leader waits until this response is fully applied.
+        let mut role = lock(&self.role);
+        let Role::Follower { follower, .. } = &mut *role else { return Ok(()) };
+        if let LeaderResponse::Records { high_watermark, .. } = response {
+            self.leader_high_watermark.store(high_watermark, Ordering::Relaxed);
+        }
+        let (log, size_bytes) = (self.log_range(self.log().last_epoch()), batches.len());
+        match follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch)) {
+            FollowerStep::Nothing => return Ok(()),
+            FollowerStep::Append { .. } if batches.is_empty() => {}
+            // Reject replicated records when the disk is nearly full, as for producers. The remaining space is reserved
+            // for internal topics and metadata.
+            FollowerStep::Append { .. } if !is_internal(self.topic()) && !self.dir().space.admit(size_bytes) => {
+                self.dir().total_retention.request_check();
+                let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
+                return Err(StorageError::Io { operation: "write", path, source }.into());
+            }
+            FollowerStep::Append { max_epoch } => {
+                self.log().append_as_follower(batches, max_epoch, wall_ms())?;
+                self.dir().total_retention.record_append(size_bytes);
+                if !self.fsync.load(Ordering::Acquire) {
+                    self.request_background_flush();
+                }
+            }
+            FollowerStep::Dispute(offset) => {
+                let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
+                warn!(partition = %self, offset, high_watermark, end = log.end, "not truncating: the leader lacks records that may be committed; asking the controller to compare the logs");
+                self.shared.replication_queues.report_dispute(self.key(), leader_epoch);
+                return Ok(());
+            }
+            FollowerStep::TruncateTo(offset) if offset < self.high_watermark() => {
+                self.save_committed_tail(offset);
+                self.log().truncate_to(offset)?;
+            }
+            FollowerStep::ResetTo(offset) if offset < log.start => {
+                self.save_committed_tail(offset);
+                self.log().reset_to(offset)?;
+            }
+            FollowerStep::TruncateTo(offset) => {
+                info!(
+                    partition = %self, offset, end = log.end,
+                    "log truncated: uncommitted records diverged from the leader's log"
+                );
+                self.log().truncate_to(offset)?;
+            }
+            FollowerStep::ResetTo(offset) if !batches.is_empty() => {
+                info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage");
+                self.log().reset_with_producers(offset, &batches)?;
+            }
+            FollowerStep::ResetTo(offset) => {
+                info!(
+                    partition = %self, offset, end = log.end,
+                    "log truncated fully: it ends before the leader's log start offset"
+                );
+                self.log().reset_to(offset)?;
+            }
+        }
+        self.advance_offsets(follower)
+    }
+
+    /// Saves the records from `offset` onward to a separate file, before committed records are truncated after an
+    /// unclean election. A failure is only logged, because a full disk must not keep the replica out of the ISR.
+    pub(in crate::partition) fn save_committed_tail(&self, offset: i64) {
+        let high_watermark = self.high_watermark();
+        match self.log().copy_tail(offset) {
+            Ok(copy) => {
+                error!(partition = %self, offset, high_watermark, copy = %copy.display(), "truncating committed records after an unclean leader election; a copy of them is kept")
+            }
+            Err(error) => {
+                error!(partition = %self, offset, high_watermark, %error, "truncating committed records after an unclean leader election; no copy of them could be written")
+            }
+        }
+    }
+
+    /// Summarizes the log for a leader election. Returns `None` until this replica is a follower in `leader_epoch`, and
+    /// so has stopped writing. If the log's tail has an impossible offset or leader epoch, `implausible_from` is where
+    /// that tail starts, and the summary excludes it.
+    pub(crate) fn log_summary(&self, leader_epoch: i32, implausible_from: Option<i64>) -> Option<LogSummary> {
+        let role = lock(&self.role);
+        let has_stopped_writing =
+            matches!(&*role, Role::Follower { follower, .. } if follower.leader_epoch() == leader_epoch);
+        let mut log = self.log_range(self.log().last_epoch());
+        if let Some(offset) = implausible_from {
+            log.end = offset.clamp(log.start, log.end);
+            log.last_epoch = self.log().epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
+        }
+        has_stopped_writing.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
+    }
+
+    /// Recovers records that the leader cannot provide: appends the next batches from this replica's old, damaged log,
+    /// which was moved aside during repair. The leader checks their epoch and offset with the next fetch. Returns
+    /// whether there were any batches. Blocks on the disk.
+    pub(crate) fn salvage(&self, position: &FetchPosition) -> Result<bool, AppendError> {
+        let _pinned = self.locations.pin();
+        let batches = self.log().salvage_next_batches()?;
+        let mut role = lock(&self.role);
+        let Role::Follower { follower, .. } = &mut *role else { return Ok(false) };
+        let log = self.log_range(self.log().last_epoch());
+        if batches.is_empty() || follower.fetch(position.fetch.replica, log) != position.fetch {
+            return Ok(false);
+        }
+        follower.limit_high_watermark(log.end);
+        let appended = self.log().append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
+        info!(partition = %self, offset = log.end, records = appended.records, "the leader cannot provide this offset; copied it from the damaged log that was set aside");
+        Ok(appended.bytes > 0)
+    }
+
+    /// Advances the high watermark and log start offset to follow the leader.
+    fn advance_offsets(&self, follower: &PartitionFollower) -> Result<(), AppendError> {
+        let log = self.log_range(self.log().last_epoch());
+        let (before, high_watermark) = (self.high_watermark(), follower.high_watermark(log));
+        self.set_high_watermark(high_watermark);
+        if high_watermark > before {
+            // Wake the waiting fetches, because consumers can fetch from followers too.
+            self.fetch_waiters.wake_all();
+        }
+        let log_start = follower.log_start(log);
+        if log_start > log.start {
+            self.follow_log_start(log_start)?;
+        }
+        Ok(())
+    }
+}

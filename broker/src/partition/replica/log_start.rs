@@ -1,0 +1,121 @@
+//! Keeps an acknowledged DeleteRecords in effect, whichever replica leads after a crash.
+//!
+//! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset. A
+//! replica that was out of sync can still win an election against one of those, if their logs end at the same offset.
+//! It then adopts the log start offset from that replica. A replica that was in sync but has lost its checkpoint adopts an
+//! offset only if two others have it, so that what one replica trimmed on its own does not spread.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use state::cluster::{NO_LEADER, PartitionState};
+use storage::{AppendError, StorageError};
+use tracing::{error, info};
+
+use crate::clock::wall_ms;
+use crate::memory::blocking;
+use crate::mutex::lock;
+use crate::partition::{FetchedPartition, Partition};
+
+#[derive(Default)]
+pub(in crate::partition) struct LogStartState {
+    /// Whether this follower has advanced its log start offset without saving it.
+    is_unsaved: AtomicBool,
+    /// Whether this follower could be elected while the other replicas are down.
+    is_electable: AtomicBool,
+    missed: Mutex<Option<MissedDeletions>>,
+}
+
+/// What a replica that is elected after a time without a leader needs to find a deletion that it missed.
+struct MissedDeletions {
+    /// The brokers whose replicas have seen every acknowledged deletion, and have not fetched from this one yet.
+    informed: Vec<i32>,
+    /// How many more of them must report a higher log start offset.
+    witnesses_needed: u8,
+    /// The lowest of those offsets.
+    log_start: i64,
+    /// The log end offset at that time. Later offsets belong to records that no earlier leader can have deleted.
+    end_offset: i64,
+}
+
+/// Saves the log start offsets that the responses advanced, with one write for each directory. Blocks on the disk.
+pub(super) fn save_log_starts(responses: &mut [FetchedPartition]) {
+    let mut unsaved: Vec<_> =
+        responses.iter_mut().filter(|fetched| fetched.partition.has_unsaved_log_start()).collect();
+    while let Some(dir) = unsaved.first().map(|first| Arc::clone(first.partition.dir())) {
+        let in_dir: Vec<_> = unsaved.extract_if(.., |fetched| Arc::ptr_eq(fetched.partition.dir(), &dir)).collect();
+        let logs = in_dir.iter().filter_map(|fetched| fetched.partition.locations.log_in(&dir));
+        match dir.log_dir.checkpoint_log_starts(logs) {
+            Ok(()) => {
+                in_dir.iter().for_each(|saved| saved.partition.log_start.is_unsaved.store(false, Ordering::Release))
+            }
+            // One failure is enough to report, and the next response saves the others too.
+            Err(error) => {
+                if let Some(failed) = in_dir.into_iter().next() {
+                    failed.result = Some(Err(error.into()));
+                }
+            }
+        }
+    }
+}
+
+impl Partition {
+    /// Advances a follower's log start offset. [`save_log_starts`] must follow. Blocks on the disk.
+    pub(super) fn follow_log_start(&self, offset: i64) -> Result<(), AppendError> {
+        self.log_start.is_unsaved.store(true, Ordering::Release);
+        Ok(self.log().advance_log_start_offset(offset, wall_ms()).map(drop)?)
+    }
+
+    pub(super) fn has_unsaved_log_start(&self) -> bool {
+        self.log_start.is_unsaved.load(Ordering::Acquire)
+    }
+
+    /// Whether the leader must not acknowledge a deletion on this follower's word yet. One that is not electable does not hold
+    /// it up, because its disk may be full, and deleting records is the remedy for that.
+    pub(super) fn withholds_log_start(&self) -> bool {
+        self.has_unsaved_log_start() && self.log_start.is_electable.load(Ordering::Acquire)
+    }
+
+    /// Notes whether this replica, which does not lead in `state`, may have missed a deletion.
+    pub(super) fn note_missed_deletions(&self, state: &PartitionState) {
+        let informed: Vec<i32> = state.electable_replicas().collect();
+        let is_electable = informed.contains(&self.shared.replication_queues.node_id);
+        self.log_start.is_electable.store(is_electable, Ordering::Release);
+        let witnesses_needed = if is_electable { 2 } else { 1 };
+        let missed =
+            MissedDeletions { informed, witnesses_needed, log_start: i64::MAX, end_offset: self.log_end_offset() };
+        *lock(&self.log_start.missed) = Some(missed).filter(|_| state.leader == NO_LEADER);
+    }
+
+    /// On the leader, repeats a deletion that it missed and that `follower` has seen. The follower's log must match this one.
+    pub(super) fn adopt_log_start(self: &Arc<Self>, follower: i32, log_start: i64) {
+        let is_confirmed = |missed: &mut MissedDeletions| {
+            // Only a follower's first fetch tells what it knew before the election.
+            let is_first = missed.informed.extract_if(.., |id| *id == follower).count() > 0;
+            // The local log of a tiered partition starts wherever its replica has evicted.
+            if is_first
+                && (self.log().log_start_offset() + 1..=missed.end_offset).contains(&log_start)
+                && !self.is_tiering_enabled()
+            {
+                missed.witnesses_needed -= 1;
+                missed.log_start = missed.log_start.min(log_start);
+            }
+            missed.witnesses_needed == 0
+        };
+        let Some(MissedDeletions { log_start, .. }) = lock(&self.log_start.missed).take_if(is_confirmed) else {
+            return;
+        };
+        let adopt = || -> Result<(), StorageError> {
+            self.delete_records(log_start)?;
+            self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log()))
+        };
+        match blocking(adopt) {
+            Ok(()) => {
+                info!(partition = %self, log_start, follower, "deleted the records that an earlier leader had deleted")
+            }
+            Err(error) => {
+                error!(partition = %self, log_start, %error, "failed to repeat a deletion; check the disk, then delete the records again")
+            }
+        }
+    }
+}

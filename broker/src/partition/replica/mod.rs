@@ -1,0 +1,14 @@
+//! A partition's role in replication: leader, follower or only replica, and the changes between them.
+
+mod apply_metadata;
+pub(super) mod change_feed;
+mod expired_lease;
+mod fetch_from_follower;
+pub(super) mod follower;
+pub(super) mod leader_state;
+pub(super) mod leadership_transfer;
+pub(super) mod log_start;
+pub(super) mod replication_queues;
+#[cfg(test)]
+pub(super) mod replication_tests;
+pub(super) mod role;

@@ -1,0 +1,256 @@
+//! How a partition's backup restricts its local log: what retention and compaction may remove.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use state::cluster::{Image, PartitionBackup, PartitionId, TRANSACTIONS_TOPIC};
+use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, Throttler};
+use tracing::warn;
+
+use crate::clock::wall_ms;
+use crate::config::TopicConfig;
+use crate::mutex::lock;
+use crate::partition::Partition;
+
+const NOT_TIERED: i64 = -1;
+
+pub(in crate::partition) struct BackupState {
+    /// The log start offset of a tiered partition, or [`NOT_TIERED`]. It lets requests avoid the lock.
+    tiered_start_offset: AtomicI64,
+    fields: Mutex<Fields>,
+}
+
+#[derive(Default)]
+struct Fields {
+    /// The state in the latest metadata image.
+    uploaded: Option<Arc<PartitionBackup>>,
+    /// Set if the topic has `remote.storage.enable`.
+    local_retention: Option<LocalRetention>,
+    /// The high watermark when the latest attempt at a restore point started.
+    point_start_offset: i64,
+    /// The records below this offset are in a restore point. It is 0 until this broker has seen one complete.
+    restorable_end_offset: i64,
+    compaction_pauses: u32,
+    is_compacting: bool,
+    /// `ottla.backup.exclude`.
+    is_excluded: bool,
+    /// `ottla.retention.hold.until`.
+    hold_until_ms: i64,
+    tier_check: Option<TierCheck>,
+}
+
+/// A pending check that tiered storage still has the records of the local log. The rest is not evicted meanwhile.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TierCheck {
+    /// Whether the records are downloaded. Otherwise only the sizes of their objects are checked.
+    pub(crate) reads_records: bool,
+    /// The records below this offset have been checked.
+    pub(crate) next_offset: i64,
+    /// Tells a check from the one that it has replaced.
+    restarts: u32,
+}
+
+impl Fields {
+    fn tier(&self) -> Option<&Arc<PartitionBackup>> {
+        self.uploaded.as_ref().filter(|uploaded| uploaded.is_tiered && self.local_retention.is_some())
+    }
+}
+
+impl BackupState {
+    pub(in crate::partition) fn new() -> BackupState {
+        // A check that was requested before a restart is forgotten, so every log starts with one.
+        let fields = Mutex::new(Fields { tier_check: Some(TierCheck::default()), ..Fields::default() });
+        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields }
+    }
+
+    pub(in crate::partition) fn tiered_start_offset(&self) -> Option<i64> {
+        Some(self.tiered_start_offset.load(Ordering::Acquire)).filter(|offset| *offset != NOT_TIERED)
+    }
+
+    pub(in crate::partition) fn configure(&self, config: &TopicConfig) {
+        self.update(|fields| {
+            fields.local_retention = config.local_retention;
+            fields.is_excluded = config.is_excluded_from_backup;
+            fields.hold_until_ms = config.retention_hold_until_ms;
+        });
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Fields)) {
+        let mut fields = lock(&self.fields);
+        change(&mut fields);
+        self.tiered_start_offset.store(fields.tier().map_or(NOT_TIERED, |tier| tier.start_offset), Ordering::Release);
+    }
+}
+
+/// Keeps new compaction passes from starting until it is dropped.
+pub(crate) struct CompactionPause {
+    partition: Arc<Partition>,
+    /// Whether a pass was running. That pass stays below the last stable offset at which it started.
+    pub(crate) was_compacting: bool,
+}
+
+impl Drop for CompactionPause {
+    fn drop(&mut self) {
+        lock(&self.partition.backup.fields).compaction_pauses -= 1;
+    }
+}
+
+impl Partition {
+    pub(crate) fn id(&self) -> PartitionId {
+        PartitionId { topic_id: self.topic_id, partition: self.index }
+    }
+
+    pub(crate) fn last_stable_offset(&self) -> i64 {
+        self.log().last_stable_offset(self.high_watermark())
+    }
+
+    /// Whether a backup includes the partition's records. A restore aborts all open transactions, and a coordinator that
+    /// remembered them would let their producers commit the remainder.
+    pub(crate) fn is_backed_up(&self) -> bool {
+        self.topic() != TRANSACTIONS_TOPIC
+    }
+
+    /// Whether the topic has `ottla.backup.exclude`.
+    pub(crate) fn is_excluded_from_backup(&self) -> bool {
+        lock(&self.backup.fields).is_excluded
+    }
+
+    /// Whether nothing may expire by time yet, because it has just been restored.
+    pub(crate) fn is_retention_held(&self) -> bool {
+        let until_ms = lock(&self.backup.fields).hold_until_ms;
+        until_ms > 0 && wall_ms() < until_ms && !self.dir().space.is_scarce()
+    }
+
+    pub(in crate::partition) fn apply_backup_state(&self, image: &Image) {
+        self.backup.update(|fields| fields.uploaded = image.partition_backup(self.id()).cloned());
+    }
+
+    /// Whether the topic has `remote.storage.enable`. [`Partition::tier`] follows once the leader has recorded that.
+    pub(crate) fn is_tiering_enabled(&self) -> bool {
+        lock(&self.backup.fields).local_retention.is_some()
+    }
+
+    /// The records in tiered storage, if the partition is tiered.
+    pub(crate) fn tier(&self) -> Option<Arc<PartitionBackup>> {
+        self.backup.tiered_start_offset().and_then(|_| lock(&self.backup.fields).tier().cloned())
+    }
+
+    /// The offset below which a topic with `remote.storage.enable` may remove local segments.
+    pub(in crate::partition) fn evictable_end_offset(&self) -> i64 {
+        let uploaded_offset = self.tier().map_or(0, |tier| tier.end_offset);
+        self.tier_check().map_or(uploaded_offset, |check| check.next_offset.min(uploaded_offset))
+    }
+
+    pub(crate) fn tier_check(&self) -> Option<TierCheck> {
+        lock(&self.backup.fields).tier_check
+    }
+
+    /// Stops eviction until the local records have been found in tiered storage, or uploaded again.
+    pub(crate) fn request_tier_check(&self, reads_records: bool) {
+        let check = &mut lock(&self.backup.fields).tier_check;
+        let TierCheck { reads_records: was_reading, restarts, .. } = check.unwrap_or_default();
+        let reads_records = reads_records || was_reading;
+        *check = Some(TierCheck { reads_records, next_offset: 0, restarts: restarts.wrapping_add(1) });
+    }
+
+    /// Records the progress of `check`, or with `None` its end. Returns false if it has been restarted since.
+    pub(crate) fn advance_tier_check(&self, check: TierCheck, next_offset: Option<i64>) -> bool {
+        let current = &mut lock(&self.backup.fields).tier_check;
+        let is_current = current.is_some_and(|current| current.restarts == check.restarts);
+        if is_current {
+            *current = next_offset.map(|next_offset| TierCheck { next_offset, ..check });
+            self.dir().total_retention.request_check();
+        }
+        is_current
+    }
+
+    /// Called on every replica before the leader notes its end for a restore point, which may not include the partition.
+    pub(crate) fn on_restore_point_started(&self, is_included: bool) {
+        let (high_watermark, mut fields) = (self.high_watermark(), lock(&self.backup.fields));
+        fields.point_start_offset = if is_included { high_watermark } else { fields.restorable_end_offset };
+    }
+
+    pub(in crate::partition) fn on_restore_point_completed(&self) {
+        let mut fields = lock(&self.backup.fields);
+        fields.restorable_end_offset = fields.point_start_offset;
+    }
+
+    /// Whether the cluster has a bucket in which this partition belongs.
+    pub(in crate::partition) fn has_backup(&self) -> bool {
+        // An excluded log counts until its slices are given up, because it could otherwise continue after a gap.
+        let is_given_up = |fields: &Fields| {
+            fields.is_excluded && fields.uploaded.as_ref().is_none_or(|uploaded| uploaded.manifest.is_none())
+        };
+        self.shared.remote.get().is_some_and(|remote| remote.is_writable())
+            && self.is_backed_up()
+            && !is_given_up(&lock(&self.backup.fields))
+    }
+
+    /// The offset from which records may be missing from the bucket, or `None` if the partition has no backup.
+    pub(in crate::partition) fn uploaded_end_offset(&self) -> Option<i64> {
+        let (has_backup, fields) = (self.has_backup(), lock(&self.backup.fields));
+        let slices_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
+        has_backup.then(|| slices_end_offset.max(fields.restorable_end_offset))
+    }
+
+    /// The offset from which retention keeps records because they are not in a restore point yet.
+    pub(in crate::partition) fn restorable_end_offset(&self) -> i64 {
+        if self.has_backup() { lock(&self.backup.fields).restorable_end_offset } else { i64::MAX }
+    }
+
+    /// Set if the topic has `remote.storage.enable`.
+    pub(in crate::partition) fn local_retention(&self) -> Option<LocalRetention> {
+        lock(&self.backup.fields).local_retention
+    }
+
+    pub(crate) fn pause_compaction(self: &Arc<Self>) -> CompactionPause {
+        let mut fields = lock(&self.backup.fields);
+        fields.compaction_pauses += 1;
+        CompactionPause { partition: Arc::clone(self), was_compacting: fields.is_compacting }
+    }
+
+    /// Runs a compaction pass, unless compaction is paused. Blocks on the disk.
+    pub(in crate::partition) fn compact(
+        &self,
+        now_ms: i64,
+        map_bytes: usize,
+        throttler: &dyn Throttler,
+    ) -> Result<Option<CompactionStats>, StorageError> {
+        let mut limits = CompactionLimits::NONE;
+        if self.has_backup() {
+            let end_offset = self.last_stable_offset();
+            let mut fields = lock(&self.backup.fields);
+            if fields.compaction_pauses > 0 {
+                return Ok(None);
+            }
+            fields.is_compacting = true;
+            // If the backup missed a tombstone, a restore would bring back the key's old value.
+            let tombstone_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
+            limits = CompactionLimits { end_offset, tombstone_end_offset };
+        }
+        limits.tombstone_end_offset = limits.tombstone_end_offset.min(self.fully_replicated_end_offset());
+        let result = self.log().compact_within(limits, now_ms, map_bytes, throttler);
+        lock(&self.backup.fields).is_compacting = false;
+        result
+    }
+
+    /// Before this replica becomes the leader, moves its log to the end of tiered storage if it lacks records that are
+    /// there, as it may after an unclean election or the loss of a disk. Those offsets must not be reused.
+    pub(in crate::partition) fn catch_up_with_tier(&self, leader_epoch: i32) -> Result<(), StorageError> {
+        let (Some(tier), log) = (self.tier(), self.log()) else { return Ok(()) };
+        let is_short = log.log_end_offset() < tier.end_offset;
+        let has_diverged = log.log_start_offset() < tier.end_offset && Some(log.last_epoch()) < tier.last_epoch;
+        if !is_short && !has_diverged {
+            return Ok(());
+        }
+        self.stop_fetching();
+        let (local_end, tiered_end) = (log.become_follower(), tier.end_offset);
+        warn!(partition = %self, local_end, tiered_end, "the local log lacks tiered records; continuing at the end of tiered storage");
+        if local_end > tiered_end {
+            self.save_committed_tail(tiered_end);
+        }
+        log.reset_to(tiered_end)?;
+        self.set_high_watermark(tiered_end);
+        log.become_leader(leader_epoch).map(drop)
+    }
+}
