@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::partition_reader::read_partition;
+use test_support::skips::{self, Missing};
 use test_support::topics::{create_topic, send_once};
 
 const DISK_BYTES: u64 = 24 << 20;
@@ -74,7 +75,7 @@ impl Drop for SmallDisk {
 }
 
 fn skip(reason: &str) -> Option<SmallDisk> {
-    eprintln!("skipped: no small disk can be mounted: {}", reason.trim());
+    skips::skip(Missing::Permission, format!("no small disk can be mounted: {}", reason.trim()));
     None
 }
 

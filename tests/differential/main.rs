@@ -24,17 +24,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use broker_client::BrokerClient;
 use broker_pair::BrokerPair;
 use broker_processes::Brokers;
+use test_support::skips::{Missing, skip};
 
 #[test]
 fn ottla_and_kafka_responses_match() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let brokers = match Brokers::start(dir.path()) {
         Ok(brokers) => brokers,
-        Err(missing) if std::env::var("CI").is_ok_and(|ci| ci == "true") => panic!("{missing}"),
-        Err(missing) => {
-            eprintln!("SKIPPED: {missing}, and without it there is no Apache Kafka to compare with");
-            return;
-        }
+        Err(missing) => return skip(Missing::Program, missing),
     };
     let mut pair = BrokerPair::new(BrokerClient::new(brokers.kafka), BrokerClient::new(brokers.ottla));
     let result = catch_unwind(AssertUnwindSafe(|| {

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::podman::{DEADLINE, READY, skip};
+use test_support::skips::{Missing, skip};
+
+use crate::podman::{DEADLINE, READY};
 
 /// The ELF `e_machine` value for the emulator's architecture.
 fn elf_machine(emulator: &str) -> [u8; 2] {
@@ -67,7 +69,7 @@ impl Drop for Broker {
 #[test]
 fn foreign_programs_run_in_an_emulator() {
     let (Ok(archive), Ok(emulator)) = (std::env::var("OTTLA_IMAGE_FOREIGN"), std::env::var("OTTLA_EMULATOR")) else {
-        return println!("skipped: OTTLA_IMAGE_FOREIGN is not set; run cargo xtask image test --target aarch64");
+        return skip(Missing::Image, "OTTLA_IMAGE_FOREIGN is not set; run `cargo xtask image test --target aarch64`");
     };
     let root = unpack(&archive);
     for program in ["usr/bin/ottla", "usr/bin/busybox", "usr/bin/bash"] {
@@ -75,7 +77,7 @@ fn foreign_programs_run_in_an_emulator() {
         assert_eq!((&bytes[..4], &bytes[18..20]), (&b"\x7fELF"[..], &elf_machine(&emulator)[..]), "{program}");
     }
     if Command::new(&emulator).arg("--version").stdout(Stdio::null()).status().is_err() {
-        return skip(&format!("{emulator} is not installed"));
+        return skip(Missing::Program, format!("{emulator} is not installed"));
     }
     let image = EmulatedImage { emulator, root };
     assert_eq!(image.run(&["busybox", "echo", "it runs"], None), "it runs\n");

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::podman::skip;
+use test_support::skips::{Missing, skip};
 
 /// Builds `SUITE.test` against one release of its client and returns the directory that holds it, or `None` without Go.
 pub(crate) fn build(suite: &str, release: &str) -> Option<PathBuf> {
     if Command::new("go").arg("version").stdout(Stdio::null()).status().is_err() {
-        skip("go is not installed");
+        skip(Missing::Program, "go is not installed");
         return None;
     }
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(suite);

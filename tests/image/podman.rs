@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
+use test_support::skips::{Missing, skip};
+
 /// Timeout for any wait, on a machine that is busy with other tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 /// Polling interval for container state.
@@ -39,28 +41,20 @@ pub(crate) fn image_alone() -> Option<(&'static str, RwLockWriteGuard<'static, (
 fn loaded_image() -> Option<&'static str> {
     static LOADED: OnceLock<Result<String, String>> = OnceLock::new();
     let Ok(path) = std::env::var("OTTLA_IMAGE") else {
-        println!("skipped: OTTLA_IMAGE is not set; run cargo xtask image test");
+        skip(Missing::Image, "OTTLA_IMAGE is not set; run `cargo xtask image test`");
         return None;
     };
-    // Skip when not running as root, even in CI. Any other missing prerequisite fails the test in CI, which installs
-    // them all.
     if rustix::process::geteuid().as_raw() != 0 {
-        println!("skipped: only root may start containers here");
+        skip(Missing::Root, "only root may start containers here");
         return None;
     }
     match LOADED.get_or_init(|| load(&path)) {
         Ok(name) => Some(name),
         Err(reason) => {
-            skip(reason);
+            skip(Missing::Program, reason);
             None
         }
     }
-}
-
-/// Skips a test for a missing prerequisite, or fails it in CI.
-pub(crate) fn skip(reason: &str) {
-    assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "{reason}");
-    println!("skipped: {reason}");
 }
 
 fn load(path: &str) -> Result<String, String> {
@@ -272,7 +266,7 @@ impl Network {
         let name = format!("ottla-test-{}", std::process::id());
         let created = podman(&["network", "create", "--internal", "--disable-dns", &name]);
         if !created.status.success() {
-            skip(&format!("podman makes no network: {}", text(&created.stderr)));
+            skip(Missing::Permission, format!("podman makes no network: {}", text(&created.stderr)));
             return None;
         }
         let mut network = Network { name, subnet: String::new() };

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use test_support::skips::{Missing, skip};
 use test_support::tool_broker::ToolBroker;
 
 use super::{ToolOutput, apache_tools, command_lines, run_tool};
@@ -84,9 +85,7 @@ fn copy_corrupted(from: &Path, to: &Path) {
 #[test]
 fn dump_log_output_matches_kafka() {
     let Ok(mut apache) = apache_tools::ApacheTools::start() else {
-        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
-        eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
-        return;
+        return skip(Missing::Program, "Apache Kafka's tools are unavailable");
     };
     let broker = ToolBroker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
     let run = |name: &str, arguments: &str, input: &str| {

@@ -1,5 +1,6 @@
 //! Compares Kafka's and Ottla's message formatters for internal topics on the same broker.
 
+use test_support::skips::{Missing, skip};
 use test_support::tool_broker::ToolBroker;
 
 use super::{apache_tools, command_lines, run_tool};
@@ -15,9 +16,7 @@ const TRUNCATED_RECORD: &str = "\0\0\0\x01x\t\0\x01\0\n";
 #[test]
 fn internal_topic_formatters_match_kafka() {
     let Ok(mut apache) = apache_tools::ApacheTools::start() else {
-        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
-        eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
-        return;
+        return skip(Missing::Program, "Apache Kafka's tools are unavailable");
     };
     let broker = ToolBroker::start(&[
         "broker",

@@ -27,6 +27,7 @@ use group_members::Members;
 use tempfile::TempDir;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::ports::free_address;
+use test_support::skips::{Missing, skip};
 use test_support::tool_broker::ToolBroker;
 
 /// A tool's exit code and output.
@@ -162,11 +163,7 @@ fn run_script(
 fn tools_print_same_output_as_apache_kafka_tools() {
     let apache = match apache_tools::ApacheTools::start() {
         Ok(apache) => apache,
-        Err(missing) if std::env::var("CI").is_ok_and(|ci| ci == "true") => panic!("{missing}"),
-        Err(missing) => {
-            eprintln!("SKIPPED: {missing}, and without it there are no tools of Apache Kafka to compare with");
-            return;
-        }
+        Err(missing) => return skip(Missing::Program, missing),
     };
     let kafka = std::thread::spawn(move || {
         let mut apache = apache;

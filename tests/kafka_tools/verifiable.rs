@@ -2,6 +2,7 @@
 //! gets its own JVM.
 
 use serde_json::{Map, Value};
+use test_support::skips::{Missing, skip};
 use test_support::tool_broker::ToolBroker;
 
 use super::{ToolOutput, apache_tools, command_lines, run_tool};
@@ -75,9 +76,7 @@ fn run_script(run: impl Fn(&str, &[String]) -> ToolOutput) -> Vec<ToolOutput> {
 #[test]
 fn verifiable_producer_and_consumer_output_matches_kafka() {
     if apache_tools::ApacheTools::start().is_err() {
-        assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
-        eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
-        return;
+        return skip(Missing::Program, "Apache Kafka's tools are unavailable");
     }
     let kafka = std::thread::spawn(|| run_script(apache_tools::run_in_own_jvm));
     let ottla = run_script(|tool, arguments| run_tool(&format!("kafka-{tool}"), arguments, ""));

@@ -19,6 +19,7 @@ use protocol::wire::Decoder;
 use test_support::binary_under_test::ottla;
 use test_support::broker_process::BrokerProcess;
 use test_support::http_client::send;
+use test_support::skips::{Missing, skip};
 
 use crate::cgroup::Cgroup;
 
@@ -42,7 +43,7 @@ impl LimitedBroker {
             ["ottla.memory.limit=64MiB", "offsets.topic.num.partitions=2", "group.initial.rebalance.delay.ms=0"];
         let cgroup = Cgroup::create(LIMIT_BYTES);
         if cgroup.is_none() {
-            eprintln!("cannot create a cgroup, so only the sampled memory is checked");
+            skip(Missing::Cgroup, "cannot create a cgroup, so only the sampled memory is checked");
         }
         let command = cgroup.as_ref().map_or_else(ottla, Cgroup::ottla);
         let process = BrokerProcess::start_with_command(command, &[&common, settings].concat());

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use tempfile::TempDir;
+use test_support::skips::{Missing, skip};
 
 /// The Kafka release to test against, unless `KAFKA_VERSION` is set.
 const RELEASE: &str = "4.3.1";
@@ -29,15 +30,14 @@ pub(crate) struct KafkaRelease {
 }
 
 impl KafkaRelease {
-    /// Returns `None` and prints a message if the release is missing. Panics instead if `CI` is set.
+    /// Returns `None` and skips the test if the release is missing.
     pub(crate) fn find() -> Option<KafkaRelease> {
         let release = env::var("KAFKA_VERSION").unwrap_or_else(|_| RELEASE.to_owned());
         let (jars, xtask) = (target_dir().join("oracle").join(release), target_dir().join("debug/xtask"));
         if jars.join(".complete").exists() && xtask.exists() {
             return Some(KafkaRelease { jars, xtask });
         }
-        assert!(env::var_os("CI").is_none(), "needs `cargo xtask oracle fetch`");
-        eprintln!("skipped: `cargo xtask oracle fetch` brings Apache Kafka");
+        skip(Missing::Program, "Apache Kafka is missing; run `cargo xtask oracle fetch`");
         None
     }
 

@@ -8,6 +8,7 @@ use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer, StartOffset};
 use protocol::records::Codec;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
+use test_support::skips::{Missing, skip};
 use test_support::topics::{create_topic, record};
 
 const FSYNC_DELAY: Duration = Duration::from_millis(700);
@@ -15,8 +16,7 @@ const FSYNC_DELAY: Duration = Duration::from_millis(700);
 /// Starts a broker whose fdatasync takes [`FSYNC_DELAY`]. Returns `None` if strace is missing.
 fn start_with_slow_fsync() -> Option<BrokerProcess> {
     if Command::new("strace").arg("-V").output().is_err() {
-        assert!(std::env::var_os("CI").is_none(), "strace is missing");
-        eprintln!("skipped: strace is missing");
+        skip(Missing::Program, "strace is not installed");
         return None;
     }
     let directory = Arc::new(tempfile::tempdir().unwrap());

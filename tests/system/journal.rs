@@ -12,6 +12,7 @@ use test_support::broker_process::BrokerProcess;
 use test_support::fault_injection::InjectedFault;
 use test_support::http_client::get;
 use test_support::journal_power_loss::{JOURNAL_FILE, erase_journaled_records};
+use test_support::skips::{Missing, skip};
 use test_support::topics::{create_topic, read_values, record, send_once};
 
 const SMALL_JOURNAL: &str = "ottla.log.journal.bytes=1048576";
@@ -22,7 +23,7 @@ const ROUNDS_MAX: usize = 5_000;
 /// partition's values, or `None` if the broker uses no journal on the temporary directory's file system.
 async fn produce_until_journaled(broker: &BrokerProcess) -> Option<Vec<String>> {
     if !storage::Disk::benefits_from_journal(&storage::OsDisk, &broker.data_dir()) {
-        eprintln!("skipped: this file system does not use a journal");
+        skip(Missing::FileSystem, "the broker uses no journal on this file system");
         return None;
     }
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -10,6 +11,7 @@ use protocol::ErrorCode;
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
+use test_support::skips::{Missing, skip};
 use test_support::topics::{create_topic, record};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
@@ -289,11 +291,12 @@ async fn exposition_is_valid_prometheus_text() {
 }
 
 fn check_with_promtool(text: &str) {
-    let promtool =
-        Command::new("promtool").args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    let Ok(mut promtool) = promtool else {
-        eprintln!("promtool is not installed; the other checks stand");
-        return;
+    // `k8s/alerts/run` unpacks it into the build directory if it is not installed.
+    let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("promtool").join("usr/bin/promtool");
+    let mut promtool = Command::new(if unpacked.exists() { &unpacked } else { Path::new("promtool") });
+    let Ok(mut promtool) = promtool.args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()
+    else {
+        return skip(Missing::Program, "promtool is not installed; run k8s/alerts/run");
     };
     promtool.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
     let output = promtool.wait_with_output().unwrap();

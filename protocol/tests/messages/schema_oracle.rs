@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use crate::schema::{FieldType, Schema, SchemaField, snake_case};
 use protocol::field::{FieldInfo, Kind, StructInfo};
 use protocol::{internal, messages};
+use test_support::skips::{Missing, skip};
 
 const NEWEST: &str = "4.4.0";
 const RELEASES: [&str; 3] = ["3.9.1", "4.3.1", NEWEST];
@@ -43,11 +44,9 @@ fn schemas_dir() -> Option<PathBuf> {
 }
 
 /// Returns each release's schemas by name, or `None` if they have not been extracted.
-fn releases(test: &str) -> Option<Vec<BTreeMap<String, Schema>>> {
+fn releases() -> Option<Vec<BTreeMap<String, Schema>>> {
     let Some(dir) = schemas_dir() else {
-        let is_ci = env::var("CI").is_ok_and(|ci| ci == "true" || ci == "1");
-        assert!(!is_ci, "{test}: no schemas; run `cargo xtask oracle schemas` first");
-        println!("SKIPPED {test}: no schemas here; `cargo xtask oracle schemas` fetches them");
+        skip(Missing::Program, "Kafka's message schemas are missing; run `cargo xtask oracle schemas`");
         return None;
     };
     let read = |release: &&str| {
@@ -95,7 +94,7 @@ fn declared_messages() -> Vec<DeclaredMessage> {
 
 #[test]
 fn messages_match_kafka_schemas() {
-    let Some(releases) = releases("messages_match_kafka_schemas") else { return };
+    let Some(releases) = releases() else { return };
     let mut differences = Vec::new();
     for message in declared_messages() {
         let mut released: Vec<i16> = Vec::new();
@@ -127,7 +126,7 @@ fn messages_match_kafka_schemas() {
 
 #[test]
 fn every_kafka_api_is_declared_or_inter_broker() {
-    let Some(releases) = releases("every_kafka_api_is_declared_or_inter_broker") else { return };
+    let Some(releases) = releases() else { return };
     for schemas in &releases {
         for schema in schemas.values().filter(|schema| schema.is_request) {
             let key = schema.api_key.expect("requests have a key");
@@ -236,7 +235,7 @@ fn compare_kind(ours: &Kind, kafka: &FieldType, version: i16, context: &str, dif
 
 #[test]
 fn schema_comparison_detects_differences() {
-    let Some(releases) = releases("schema_comparison_detects_differences") else { return };
+    let Some(releases) = releases() else { return };
     let heartbeat = declared_messages().into_iter().find(|message| message.info.name == "HeartbeatRequest").unwrap();
     let count_differences = |change: &dyn Fn(&mut Schema)| {
         let mut schema = releases[RELEASES.len() - 1]["HeartbeatRequest"].clone();

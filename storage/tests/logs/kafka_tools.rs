@@ -14,6 +14,7 @@ use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, LogConfig, PartitionLog, TransactionCheck, TxnMarker};
 use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{FaultyDisk, config, files, idempotent_batch, open_first_partition, read_all, tempdir};
+use test_support::skips::{Missing, skip};
 
 /// Kafka releases with the class name of their dump tool: the last release before the class moved to another package,
 /// and the newest release.
@@ -26,13 +27,15 @@ fn target_dir() -> PathBuf {
 }
 
 /// Returns the directory of a release's jars, or `None` if they are not downloaded.
-fn jars(test: &str, release: &str) -> Option<PathBuf> {
+fn jars(release: &str) -> Option<PathBuf> {
     let jars = target_dir().join("oracle").join(release);
     if jars.join(".complete").exists() {
         return Some(jars);
     }
-    assert!(env::var_os("CI").is_none(), "{test} needs `KAFKA_VERSION={release} cargo xtask oracle fetch`");
-    eprintln!("{test} skips {release}: `KAFKA_VERSION={release} cargo xtask oracle fetch` brings it");
+    skip(
+        Missing::Program,
+        format!("Kafka {release} is missing; run `KAFKA_VERSION={release} cargo xtask oracle fetch`"),
+    );
     None
 }
 
@@ -140,7 +143,7 @@ fn kafka_reads_our_files() {
     let points = fs::read_to_string(path.path().join("recovery-point-offset-checkpoint")).unwrap();
     assert_eq!(points, format!("0\n2\norders 0 220\n__checksum -1 {}\n", crc32c::crc32c(b"orders 0 220")));
     for (release, _) in DUMP_TOOLS {
-        if let Some(jars) = jars("kafka_reads_our_files", release) {
+        if let Some(jars) = jars(release) {
             assert_kafka_reads(&jars, path.path(), &expected, producers);
         }
     }
@@ -216,7 +219,7 @@ fn kafka_reads_what_we_compacted() {
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     for (release, _) in DUMP_TOOLS {
-        let Some(jars) = jars("kafka_reads_what_we_compacted", release) else { continue };
+        let Some(jars) = jars(release) else { continue };
         let text = dump(&jars, &files(path.path(), ".log"), &["--deep-iteration", "--print-data-log"]);
         assert_eq!(dumped_batches(&text), expected_batches(&expected));
         assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
@@ -272,7 +275,7 @@ fn kafka_reads_our_transactions() {
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     for (release, _) in DUMP_TOOLS {
-        let Some(jars) = jars("kafka_reads_our_transactions", release) else { continue };
+        let Some(jars) = jars(release) else { continue };
         let text = dump(&jars, &files(path.path(), ".txnindex"), &[]);
         let number = |line: &str, name| field(line, name).trim_end_matches(',').parse::<i64>().unwrap();
         let lines = text.lines().filter(|line| line.contains("lastStableOffset: "));
@@ -299,7 +302,7 @@ fn kafka_reads_our_transactions() {
 #[test]
 fn kafka_reads_what_power_failures_left() {
     let (release, _) = DUMP_TOOLS[1];
-    let Some(jars) = jars("kafka_reads_what_power_failures_left", release) else { return };
+    let Some(jars) = jars(release) else { return };
     let path = tempdir();
     let states: Vec<crate::crash_states::CapturedState> =
         (0..POWER_FAILURE_SEEDS).flat_map(|seed| crate::crash_states::capture_states(seed, path.path())).collect();

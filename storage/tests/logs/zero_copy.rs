@@ -13,6 +13,7 @@ use storage::{
 };
 use test_support::log_fixture::{append, config, partition, plain_batch, tempdir, topic_id};
 use test_support::seeds::env_number;
+use test_support::skips::{Missing, skip};
 
 const BATCHES: usize = 400;
 
@@ -125,7 +126,7 @@ fn small_and_empty_reads_do_not_block() {
     fill(&log, &mut rng);
     let first = log.read_zero_copy(0, 100_000, i64::MAX, true).unwrap();
     if !supports_nowait_reads(&file_location(&first.records.chunks()[0]).unwrap().file) {
-        return eprintln!("this file system does not say");
+        return skip(Missing::FileSystem, "the file system cannot tell whether a read would block");
     }
     let (end, mut offset, mut empty) = (log.log_end_offset(), 0, 0);
     for _ in 0..10 * BATCHES {
@@ -174,7 +175,7 @@ fn read_committed_of_small_batches_does_not_block_until_a_transaction_aborts() {
     let end = log.log_end_offset();
     let first = log.read_zero_copy(0, 100_000, end, true).unwrap();
     if !supports_nowait_reads(&file_location(&first.records.chunks()[0]).unwrap().file) {
-        return eprintln!("this file system does not say");
+        return skip(Missing::FileSystem, "the file system cannot tell whether a read would block");
     }
     let mut offset = 0;
     while offset < end - 1_000 {

@@ -4,17 +4,17 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use test_support::skips::{Missing, skip};
 use test_support::supervisor::Node;
 
 pub(super) struct HostsFile(PathBuf);
 
 impl HostsFile {
-    /// Makes `node` run in a mount namespace. Returns `None` if that is not permitted, which is not allowed in CI.
+    /// Makes `node` run in a mount namespace. Returns `None` if that is not permitted.
     pub(super) fn install(node: &mut Node) -> Option<HostsFile> {
         let works = |flags: &&str| Command::new("unshare").args([flags, "true"]).status().is_ok_and(|s| s.success());
         let Some(flags) = ["-m", "-rm"].into_iter().find(works) else {
-            assert!(std::env::var_os("CI").is_none(), "unshare cannot be used");
-            eprintln!("skipped: unshare cannot be used");
+            skip(Missing::Permission, "unshare cannot be used");
             return None;
         };
         let [hosts, text, script] = ["hosts", "txt", "sh"].map(|extension| node.data_dir.with_extension(extension));

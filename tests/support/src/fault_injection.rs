@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::broker_process::BrokerProcess;
+use crate::skips::{Missing, skip};
 
 /// Timeout for strace to detach, which normally takes milliseconds.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,11 +47,7 @@ impl InjectedFault {
                 Err(std::io::Error::other(first_line))
             }
         });
-        let attached = attached.inspect_err(|error| {
-            assert!(std::env::var_os("CI").is_none(), "strace cannot be used: {error}");
-            eprintln!("skipped: strace cannot be used: {error}");
-        });
-        attached.ok()
+        attached.inspect_err(|error| skip(Missing::Program, format!("strace cannot be used: {error}"))).ok()
     }
 
     /// Kills strace after the broker was sent SIGKILL. Otherwise strace would hold up the exit for the injected delay.

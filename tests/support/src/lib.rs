@@ -42,6 +42,7 @@ pub mod mock_http;
 pub mod partition_reader;
 pub mod ports;
 pub mod seeds;
+pub mod skips;
 #[cfg(feature = "process")]
 pub mod streams_member;
 #[cfg(feature = "process")]

@@ -4,6 +4,7 @@ use super::checks::{Check, Lane};
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use crate::process::{is_installed, remove_package_variables, wait};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -32,6 +33,7 @@ pub(super) fn run(check: &Check) -> CheckResult {
         verdict,
         counts: counts.at_least_one(verdict == Verdict::Passed),
         binary_times: binary_times(&text),
+        skip_reasons: skipped_tests(&text).into_values().map(str::to_owned).collect(),
         elapsed,
         remark,
         log: Some(log),
@@ -107,7 +109,13 @@ fn counts(text: &str) -> Counts {
             sum.skipped += number_after(result, "skipped=");
         }
     }
-    sum
+    let returned_early = (skipped_tests(text).len() as u64).min(sum.passed);
+    Counts { passed: sum.passed - returned_early, skipped: sum.skipped + returned_early, ..sum }
+}
+
+/// The tests that reported a missing prerequisite (`tests/support/src/skips.rs`), each with the details.
+fn skipped_tests(text: &str) -> BTreeMap<&str, &str> {
+    text.lines().filter_map(|line| line.strip_prefix("SKIPPED ")?.split_once(": ")).collect()
 }
 
 fn number_before(line: &str, word: &str) -> u64 {
@@ -137,6 +145,13 @@ mod tests {
         let text = "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out\n\
                     noise\nRESULT passed=40 failed=2 skipped=1\n";
         assert_eq!(counts(text), Counts { passed: 52, flaky: 0, failed: 2, skipped: 4 });
+    }
+
+    #[test]
+    fn test_that_returns_early_is_counted_as_skipped() {
+        let text = "\nSKIPPED a::b: no strace\n\nSKIPPED a::b: no strace\ntest a::b ... ok\n\
+                    test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out\n";
+        assert_eq!(counts(text), Counts { passed: 2, flaky: 0, failed: 0, skipped: 2 });
     }
 
     #[test]

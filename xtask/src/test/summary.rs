@@ -1,5 +1,6 @@
 //! Prints a run's results: one line per check, a summary table and the log tail of each failure.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -53,6 +54,8 @@ pub(crate) struct CheckResult {
     pub(crate) elapsed: Duration,
     /// Durations of the check's test binaries, parsed from its log.
     pub(crate) binary_times: Vec<(String, Duration)>,
+    /// What the tests that returned early lacked.
+    pub(crate) skip_reasons: BTreeSet<String>,
     pub(crate) remark: String,
     pub(crate) log: Option<PathBuf>,
     pub(crate) reproduce_command: String,
@@ -70,6 +73,7 @@ impl CheckResult {
             counts: Counts { skipped: 1, ..Counts::default() },
             elapsed: Duration::ZERO,
             binary_times: Vec::new(),
+            skip_reasons: BTreeSet::new(),
             remark: reason.to_owned(),
             log: None,
             reproduce_command: String::new(),
@@ -109,6 +113,9 @@ pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String
         );
     }
     println!("{:<28} {:>45.1}", "all", elapsed.as_secs_f64());
+    for result in all {
+        result.skip_reasons.iter().for_each(|reason| println!("skipped in {}: {reason}", result.name));
+    }
     println!("\nthe slowest:");
     for (name, elapsed) in slowest(all) {
         println!("{:>9.1}  {name}", elapsed.as_secs_f64());
