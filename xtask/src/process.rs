@@ -1,15 +1,24 @@
 //! Finds programs, waits for child processes with a timeout, and kills process trees.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Environment variables that run Clippy with `-Dwarnings` as part of the test build. A separate `cargo clippy` would
-/// recompile everything, which takes minutes.
-pub(crate) const CLIPPY_ENV: [(&str, &str); 2] =
-    [("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")];
+use crate::paths;
+
+/// Whether this is a CI run, which starts with nothing compiled and in which nothing may be missing.
+pub(crate) fn is_ci() -> bool {
+    std::env::var("CI").is_ok_and(|ci| ci == "true")
+}
+
+/// In CI, the variables that run Clippy as part of the test build, which saves a pass over the code. Elsewhere there are
+/// none, because Cargo would compile the workspace once with them and once for commands from a shell.
+pub(crate) fn clippy_env() -> Vec<(&'static str, &'static str)> {
+    if is_ci() { vec![("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")] } else { Vec::new() }
+}
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time between SIGTERM and SIGKILL.
@@ -20,6 +29,18 @@ pub(crate) fn cargo() -> Command {
     let mut cargo = Command::new("cargo");
     remove_package_variables(&mut cargo);
     cargo
+}
+
+/// Returns the distinct packages that `cargo tree` prints.
+pub(crate) fn cargo_tree(args: &[&str]) -> Result<BTreeSet<String>, String> {
+    let mut tree = cargo();
+    tree.args(["tree", "--locked", "--prefix", "none"]).args(args).current_dir(paths::root());
+    let output = tree.output().map_err(|e| format!("cargo: {e}"))?;
+    if !output.status.success() {
+        return Err(format!("cargo tree: {}", String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    let text = String::from_utf8_lossy(&output.stdout);
+    Ok(text.lines().filter(|line| !line.is_empty()).map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
 }
 
 /// Removes the variables in which `cargo run` describes the xtask package. The build script of `ring` depends on them, so

@@ -37,7 +37,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "--test", "released"]);
         cargo.args(["--", "--ignored", "upgrade::", "rollback::"]);
         cargo.args(["--skip", if release == RELEASES[0] { SHARE_GROUPS_TEST } else { FINALIZATION_TEST }]);
-        run_checked(cargo.envs(process::CLIPPY_ENV).env(PREVIOUS_BIN, previous).current_dir(paths::root()))?;
+        run_checked(cargo.envs(process::clippy_env()).env(PREVIOUS_BIN, previous).current_dir(paths::root()))?;
     }
     Ok(())
 }

@@ -230,7 +230,7 @@ fn test(path: &std::path::Path, metadata: &ImageMetadata, target: Target, load_s
     let mut cargo = process::cargo();
     // Select the whole workspace, as the other tests do. Selecting one package would rebuild its dependencies.
     cargo.args(["test", "--locked", "--workspace", "--test", "image", "--", "--test-threads", "2"]);
-    cargo.current_dir(paths::root()).envs(process::CLIPPY_ENV);
+    cargo.current_dir(paths::root()).envs(process::clippy_env());
     match target.emulator() {
         None => cargo.env("OTTLA_IMAGE", path).env("OTTLA_IMAGE_NAME", format!("ottla:{}", metadata.version)),
         Some(emulator) => cargo.arg("foreign").env("OTTLA_IMAGE_FOREIGN", path).env("OTTLA_EMULATOR", emulator),

@@ -1,7 +1,7 @@
 //! Defines the checks: a table of workspace checks, plus one for each script that declares its own requirements
 //! (`k8s/run` and the `run` scripts under `tests/clients` and `tests/schemas`).
 
-use crate::process::{CLIPPY_ENV, is_installed};
+use crate::process::{clippy_env, is_ci, is_installed};
 use crate::{image, paths};
 use std::fs;
 use std::path::Path;
@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// The name of the check that builds the broker for the client test suites.
 pub(crate) const BUILD: &str = "build";
+/// The name of the check that compiles all tests. In CI it also lints them.
+const COMPILE: &str = "compile";
 
 /// Determines which checks may run concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,11 +103,19 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "clippy",
-        command: &["cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--all-targets", "--no-run"],
+        command: &["cargo", "clippy", "--locked", "--workspace", "--all-targets", "--", "-Dwarnings"],
         needs: &["clippy-driver"],
         budget_s: 720,
         lane: Lane::Compile,
         schedule: Schedule::Quick,
+    },
+    CheckSpec {
+        name: COMPILE,
+        command: &["cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--all-targets", "--no-run"],
+        needs: &[],
+        budget_s: 720,
+        lane: Lane::Compile,
+        schedule: Schedule::Default,
     },
     CheckSpec {
         name: "unit",
@@ -339,6 +349,9 @@ pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String
     };
     let broker = broker();
     let mut checks: Vec<Check> = CHECKS.iter().filter(|spec| is_due(spec.schedule)).map(from_spec).collect();
+    if is_ci() && tier != Tier::Quick && wanted.is_empty() {
+        checks.retain(|check| check.name != "clippy");
+    }
     if tier != Tier::Quick {
         checks.push(Check { lane: Lane::Background, ..from_script("k8s".to_owned(), &paths::root().join("k8s/run"))? });
         checks.extend(scripts("schemas")?);
@@ -388,11 +401,11 @@ fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
     let runs_cargo_test = spec.command.windows(2).any(|words| words == ["cargo", "test"]);
     let is_linted = runs_cargo_test || spec.command.ends_with(&["simulate"]);
-    let linted = if is_linted { &CLIPPY_ENV[..] } else { &[] };
+    let linted = if is_linted { clippy_env() } else { Vec::new() };
     // The tests' JVMs are short-lived, so turn off their optimizing compiler: it would cost more CPU time than it
     // saves.
     let env = [("OTTLA_SCHEMAS", schemas.as_str()), ("ORACLE_JVM", "-XX:TieredStopAtLevel=1")];
-    let env = env.into_iter().chain(linted.iter().copied());
+    let env = env.into_iter().chain(linted);
     Check {
         name: spec.name.to_owned(),
         command: spec.command.iter().map(|&word| word.to_owned()).collect(),
@@ -421,13 +434,13 @@ fn scripts(group: &str) -> Result<Vec<Check>, String> {
     let dir = paths::root().join("tests").join(group);
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
     // Use the same environment as earlier builds, so that a script that calls Cargo reuses their artifacts.
-    let env = CLIPPY_ENV.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let env: Vec<_> = clippy_env().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let mut found = Vec::new();
     for folder in fs::read_dir(&dir).map_err(failed)?.flatten() {
         let script = folder.path().join("run");
         if script.is_file() {
             let name = format!("{group}/{}", folder.file_name().to_string_lossy());
-            found.push(Check { env: env.to_vec(), lane: Lane::Shared, ..from_script(name, &script)? });
+            found.push(Check { env: env.clone(), lane: Lane::Shared, ..from_script(name, &script)? });
         }
     }
     found.sort_by_key(|check| (std::cmp::Reverse(check.budget), check.name.clone()));

@@ -85,7 +85,7 @@ impl CheckResult {
         match self.verdict {
             Verdict::Passed | Verdict::Flaky => false,
             Verdict::Failed | Verdict::Killed => true,
-            Verdict::Missing | Verdict::Skipped => std::env::var("CI").is_ok_and(|ci| ci == "true"),
+            Verdict::Missing | Verdict::Skipped => crate::process::is_ci(),
         }
     }
 }

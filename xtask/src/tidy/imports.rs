@@ -179,6 +179,7 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &["protocol", "storage", "security", "client", "schemas", "registry"],
         forbidden: &[],
     },
+    CrateRules { name: "unified-features", dir: "tests/unified-features", may_import: &["protocol"], forbidden: &[] },
     CrateRules { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 

@@ -1,8 +1,9 @@
-//! Checks repository conventions: dependencies between crates and broker modules, file length and names, forbidden
+//! Checks repository conventions: dependencies between crates and broker modules, features, file length and names, forbidden
 //! words, the tests named in `tests/INVARIANTS.md`, and Markdown links.
 //!
 //! Untracked files are checked too unless they are ignored, so that violations show up before the commit.
 
+mod features;
 mod imports;
 mod invariants;
 mod layers;
@@ -40,6 +41,7 @@ const TEXT_EXTENSIONS: [&str; 14] =
 pub(crate) fn run() -> Result<(), String> {
     let root = paths::root();
     let mut violations = imports::check(&root)?;
+    violations.extend(features::check()?);
     let files = paths::source_files(&root)?;
     violations.extend(layers::check(&root, &files));
     for file in &files {
