@@ -26,6 +26,7 @@ const USAGE: &str = "\
 usage: cargo xtask <command>
 
   test [--quick|--long] [NAME...]     run all checks, or those whose name starts with NAME
+  test --changed[=COMMIT]             run the checks for what differs from COMMIT, by default HEAD
   test --list                         list the checks, and why some run only with --long
   tidy                                check imports, file sizes, names and links
   dist [--target x86_64|aarch64]      build a .tar.gz and a .deb in target/dist

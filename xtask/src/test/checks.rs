@@ -347,7 +347,7 @@ pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String
         Schedule::Default => tier != Tier::Quick,
         Schedule::Long(_) => tier == Tier::Long || !wanted.is_empty(),
     };
-    let broker = broker();
+    let broker = broker(is_ci() || wanted.is_empty());
     let mut checks: Vec<Check> = CHECKS.iter().filter(|spec| is_due(spec.schedule)).map(from_spec).collect();
     if is_ci() && tier != Tier::Quick && wanted.is_empty() {
         checks.retain(|check| check.name != "clippy");
@@ -374,10 +374,13 @@ struct BrokerBinary {
     build: Check,
 }
 
-/// Chooses the broker binary for the client suites: the one built for the container image, which avoids an extra build,
-/// or a `cargo build --release` if the musl toolchain is missing.
-fn broker() -> BrokerBinary {
-    let (program, command) = if is_installed("musl-gcc") {
+/// Chooses the broker binary for the client suites. A full run tests the one built for the container image, or a
+/// `cargo build --release` if the musl toolchain is missing. Selected suites get the development binary, which the other
+/// tests use too, so that an edit costs no optimized build.
+fn broker(is_full_run: bool) -> BrokerBinary {
+    let (program, command) = if !is_full_run {
+        (paths::target().join("debug/ottla"), &["cargo", "build-dev", "--locked"][..])
+    } else if is_installed("musl-gcc") {
         (image::program(), &["cargo", "xtask", "image", "program"][..])
     } else {
         (paths::target().join("release/ottla"), &["cargo", "build", "--locked", "--release", "--bin", "ottla"][..])
@@ -391,6 +394,16 @@ fn broker() -> BrokerBinary {
         schedule: Schedule::Default,
     };
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
+}
+
+/// A check that runs the tests that `selection` gives to `cargo test`, except those that must run alone.
+pub(crate) fn cargo_test(name: &'static str, selection: &[&str]) -> Check {
+    let command = &["cargo", "test", "--locked", "--no-fail-fast"];
+    let spec = CheckSpec { name, command, needs: &[], budget_s: 900, lane: Lane::Shared, schedule: Schedule::Default };
+    let mut check = from_spec(&spec);
+    let skips = ["--", "--skip", STALLED_FSYNC_TEST, "--skip", REPEATED_KILLS_TEST, "--skip", TRANSACTION_KILLS_TEST];
+    check.command.extend(selection.iter().chain(&skips).map(|&word| word.to_owned()));
+    check
 }
 
 fn matches_name(name: &str, word: &str) -> bool {

@@ -8,6 +8,7 @@
 //! log tail and reproduction command of each failure. Timeouts and listed third-party suites get one retry
 //! (`retry.rs`). Slow checks run only with `--long` (`checks.rs` gives the reasons).
 
+mod changed;
 mod checks;
 mod retry;
 mod runner;
@@ -24,21 +25,30 @@ use summary::{CheckResult, Verdict};
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut tier = Tier::Standard;
     let mut list = false;
+    let mut changed_since = None;
     let mut wanted = Vec::new();
     for arg in args {
         match arg.as_str() {
             "--quick" => tier = Tier::Quick,
             "--long" => tier = Tier::Long,
             "--list" => list = true,
+            "--changed" => changed_since = Some("HEAD"),
+            flag if flag.starts_with("--changed=") => changed_since = flag.strip_prefix("--changed="),
             flag if flag.starts_with('-') => return Err(format!("test: unknown flag {flag}")),
             name => wanted.push(name.to_owned()),
         }
     }
+    let checks = match changed_since {
+        Some(_) if tier != Tier::Standard || !wanted.is_empty() => {
+            return Err("test: --changed selects the checks by itself".to_owned());
+        }
+        Some(base) => changed::checks(base)?,
+        None => checks::checks(if list { Tier::Long } else { tier }, &wanted)?,
+    };
     if list {
-        print_list(&checks::checks(Tier::Long, &wanted)?);
+        print_list(&checks);
         return Ok(());
     }
-    let checks = checks::checks(tier, &wanted)?;
     if checks.is_empty() {
         return Err(format!("test: no check name starts with {}", wanted.join(" or ")));
     }

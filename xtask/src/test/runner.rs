@@ -130,7 +130,7 @@ fn number_after(line: &str, word: &str) -> u64 {
 
 fn reproduce_command(check: &Check) -> String {
     if check.is_client() {
-        return format!("cargo build --release && tests/{}/run", check.name);
+        return format!("cargo xtask test {}", check.name);
     }
     let quoted = check.command.iter().map(|word| if word == "*" { "'*'" } else { word.as_str() });
     quoted.collect::<Vec<_>>().join(" ")

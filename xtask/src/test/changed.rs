@@ -1,0 +1,131 @@
+//! `cargo xtask test --changed`: selects the checks that a change is likely to break. CI runs all of them.
+//!
+//! The tests of a crate run if it or a crate that it depends on has changed. The tests of the binary depend on every
+//! crate, so `coverage.txt` says which paths they and the other checks cover.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use super::checks::{self, Check, Tier};
+use crate::{paths, process};
+
+const COVERAGE: &str = include_str!("coverage.txt");
+/// The prefix of a row of `coverage.txt` that names a test target of the binary instead of a check.
+const BINARY_TEST: &str = "test ";
+const ROOT_PACKAGE: &str = "ottla";
+/// A change to one of these can affect every crate.
+const WORKSPACE_FILES: [&str; 4] = ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo/config.toml"];
+
+/// The checks for everything that differs from the commit `base`, including untracked files.
+pub(super) fn checks(base: &str) -> Result<Vec<Check>, String> {
+    let mut files = git(&["diff", "--name-only", "--no-renames", base, "--"])?;
+    files.extend(git(&["ls-files", "--others", "--exclude-standard"])?);
+    let (binary_tests, mut names): (Vec<&str>, Vec<&str>) =
+        covering(&files).partition(|name| name.starts_with(BINARY_TEST));
+    let packages = affected_packages(&files)?;
+    names.extend(["fmt", "tidy", "clippy"]);
+    let mut selected = checks::checks(Tier::Standard, &names.iter().map(|&name| name.to_owned()).collect::<Vec<_>>())?;
+    selected.retain(|check| check.name == checks::BUILD || names.contains(&check.name.as_str()));
+    if !packages.is_empty() {
+        let selection = packages.iter().flat_map(|package| ["--package", package]);
+        selected.push(checks::cargo_test("crates", &selection.chain(["--tests"]).collect::<Vec<_>>()));
+    }
+    if !binary_tests.is_empty() {
+        let selection = binary_tests.iter().flat_map(|name| ["--test", name.trim_start_matches(BINARY_TEST)]);
+        selected.push(checks::cargo_test("binary", &selection.collect::<Vec<_>>()));
+    }
+    Ok(selected)
+}
+
+/// Each row of `coverage.txt`: a name, and the path prefixes that it covers.
+fn coverage() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {
+    let rows = COVERAGE.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once(": "));
+    rows.map(|(name, prefixes)| (name, prefixes.split(' ').collect()))
+}
+
+fn covering(files: &[String]) -> impl Iterator<Item = &'static str> {
+    let is_changed = |prefix: &&str| files.iter().any(|file| file.starts_with(prefix));
+    coverage().filter(move |(_, prefixes)| prefixes.iter().any(is_changed)).map(|(name, _)| name)
+}
+
+/// The crates that contain one of `files` or depend on such a crate, without the binary.
+fn affected_packages(files: &[String]) -> Result<BTreeSet<String>, String> {
+    let members = members(&["--depth", "0"])?;
+    let is_global = files.iter().any(|file| WORKSPACE_FILES.contains(&file.as_str()));
+    let owner = |file: &String| {
+        let owners = members.iter().filter(|(_, directory)| file.starts_with(directory));
+        owners.max_by_key(|(_, directory)| directory.len())
+    };
+    let changed: BTreeSet<_> =
+        if is_global { members.iter().collect() } else { files.iter().filter_map(owner).collect() };
+    let mut affected = BTreeSet::new();
+    for (name, _) in changed {
+        affected.extend(self::members(&["--edges", "normal,dev", "--invert", name])?.into_iter().map(|(name, _)| name));
+    }
+    affected.remove(ROOT_PACKAGE);
+    Ok(affected)
+}
+
+/// The name and the directory of each workspace member that `cargo tree` prints. The binary's directory is empty.
+fn members(args: &[&str]) -> Result<Vec<(String, String)>, String> {
+    let root = format!("({}", paths::root().display());
+    let parse = |line: &String| {
+        let directory = line.split_once(&root)?.1.replace(')', "/");
+        Some((line.split(' ').next()?.to_owned(), directory.trim_start_matches('/').to_owned()))
+    };
+    Ok(process::cargo_tree(&[&["--workspace"], args].concat())?.iter().filter_map(parse).collect())
+}
+
+fn git(args: &[&str]) -> Result<Vec<String>, String> {
+    let output = Command::new("git").args(args).current_dir(paths::root()).output().map_err(|e| format!("git: {e}"))?;
+    if !output.status.success() {
+        return Err(format!("git {}: {}", args.join(" "), String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn affected(file: &str) -> Vec<String> {
+        affected_packages(&[file.to_owned()]).unwrap().into_iter().collect()
+    }
+
+    #[test]
+    fn crates_are_selected_through_the_dependency_graph() {
+        assert_eq!(affected("broker/src/handlers/fetch.rs"), ["broker"]);
+        assert_eq!(affected("coordinators/src/group/mod.rs"), ["broker", "coordinators"]);
+        assert_eq!(affected("broker/console/src/lib.rs"), ["broker", "console"]);
+        assert_eq!(affected("docs/limits.md"), [""; 0]);
+        assert!(affected("Cargo.lock").contains(&"xtask".to_owned()));
+    }
+
+    #[test]
+    fn a_handler_selects_the_tests_of_the_protocol_but_not_of_clusters() {
+        let files = ["broker/src/handlers/fetch.rs".to_owned()];
+        let names: Vec<_> = covering(&files).collect();
+        assert!(names.contains(&"test system") && names.contains(&"clients/kcat") && !names.contains(&"test cluster"));
+    }
+
+    #[test]
+    fn every_suite_has_a_row_and_every_row_names_what_exists() {
+        let files = paths::source_files(&paths::root()).unwrap();
+        let checks = checks::checks(Tier::Standard, &[]).unwrap();
+        let targets = files.iter().filter_map(|file| {
+            let name = file.strip_prefix("tests/")?;
+            name.strip_suffix("/main.rs").or(name.strip_suffix(".rs")).filter(|name| !name.contains('/'))
+        });
+        // The check `image` runs that target with an image.
+        let targets: Vec<_> = targets.filter(|name| *name != "image").map(|name| format!("test {name}")).collect();
+        for name in checks.iter().filter(|check| check.is_script).map(|check| &check.name).chain(&targets) {
+            assert!(coverage().any(|(row, _)| row == name), "coverage.txt has no row for {name}");
+        }
+        for (name, prefixes) in coverage() {
+            assert!(targets.iter().chain(checks.iter().map(|check| &check.name)).any(|known| known == name), "{name}");
+            for prefix in prefixes {
+                assert!(files.iter().any(|file| file.starts_with(prefix)), "{name}: there is no {prefix}");
+            }
+        }
+    }
+}
