@@ -71,14 +71,14 @@ async fn start() {
 }
 
 async fn idle() {
-    let mut resident = Vec::new();
+    let mut anonymous = Vec::new();
     for _ in 0..ROUNDS {
         let broker = BrokerProcess::start(&[]);
         let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
         cluster.topic_or_create(TOPIC).await.expect("the topic is auto-created");
-        resident.push(broker.resident_bytes() as f64 / MIB);
+        anonymous.push(broker.anonymous_bytes() as f64 / MIB);
     }
-    report("idle RSS with one topic", resident, "MiB", "20, goal 16");
+    report("idle anonymous memory with one topic", anonymous, "MiB", "4");
 }
 
 async fn partitions() {

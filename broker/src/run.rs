@@ -14,7 +14,6 @@ use tracing::{error, info, warn};
 
 use crate::config::{ConfigInput, ConfigSource};
 use crate::disk_pool::BLOCKING_THREADS;
-use crate::memory::release_startup_code;
 use crate::start::{BrokerError, start_cancellable};
 use crate::{logging, startup_log_lines};
 
@@ -116,7 +115,6 @@ async fn serve(source: ConfigSource) -> Result<ExitReason, BrokerError> {
         }
         started => started?,
     };
-    release_startup_code();
     if ready_lines {
         startup_log_lines::print(running.node_id());
     }

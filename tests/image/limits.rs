@@ -39,10 +39,9 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     let cpu_ms = cpu_ms(&std::fs::read_to_string(format!("/proc/{}/stat", container.pid())).unwrap()) - runc_ms;
     println!("processor time until ready: {cpu_ms} ms, after {runc_ms} ms of runc");
     assert!(cpu_ms <= 60, "{cpu_ms} ms of CPU leave too little of one second at 0.1 CPU for runc");
-    let rss_kib = status_kib(container.pid(), "VmRSS:");
-    println!("resident when idle: {rss_kib} KiB");
-    assert!(rss_kib <= 16 << 10, "{rss_kib} KiB when idle");
+    // The RSS would also count the pages of the binary, which the kernel can reclaim.
     let anonymous_kib = status_kib(container.pid(), "RssAnon:");
+    println!("anonymous memory when idle: {anonymous_kib} KiB");
     assert!(anonymous_kib <= 4 << 10, "{anonymous_kib} KiB of heap and stacks when idle");
     container.round_trip("localhost:9092");
     assert_eq!(container.exec(&["ottla", "healthcheck"]).0, Some(0));

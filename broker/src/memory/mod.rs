@@ -9,7 +9,6 @@
 mod budget;
 mod resident;
 mod spill_buffer;
-mod startup_code;
 mod state_budget;
 
 use std::future::poll_fn;
@@ -32,7 +31,6 @@ pub(crate) use budget::{ByteBudget, BytePermit};
 use resident::ResidentMemory;
 pub use resident::set_allocator_purge;
 pub(crate) use spill_buffer::SpillBuffer;
-pub(crate) use startup_code::release_startup_code;
 pub(crate) use state_budget::{StateAccount, StateBudget, StateKind};
 
 /// Only allocations up to this size may use the last quarter of a memory budget, so that large allocations cannot
