@@ -9,7 +9,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "heartbeat_interval_ms",
         kafka: "5000",
-        ottla: "50",
+        ottla: &["50"],
         reason: "Ottla shortens the heartbeat interval of a member that is waiting for partitions",
     },
     KnownDifference {
@@ -18,7 +18,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "heartbeat_interval_ms",
         kafka: "5000",
-        ottla: "50",
+        ottla: &["50"],
         reason: "Ottla shortens the heartbeat interval of a member that is waiting for partitions",
     },
     KnownDifference {
@@ -27,7 +27,14 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "error_code: NONE",
+            "error_message: None",
+            r#"member_id: "before""#,
+            "member_epoch: 2",
+            "heartbeat_interval_ms: 5000",
+            "assignment: {topic_partitions: [{topic_id: <id of consumed>, partitions: [0, 1]}]}",
+        ],
         reason: "Ottla accepts a join with the same member and instance IDs as a retry after a lost response",
     },
     KnownDifference {
@@ -36,7 +43,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
-        ottla: "UNKNOWN_MEMBER_ID",
+        ottla: &["UNKNOWN_MEMBER_ID"],
         reason: "Kafka fails on an epoch without a member id",
     },
     KnownDifference {
@@ -45,7 +52,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "epoch",
         kafka: "1",
-        ottla: "2",
+        ottla: &["2"],
         reason: "Ottla resolves a pattern while it handles the request, so the first assignment is immediate",
     },
     KnownDifference {
@@ -54,7 +61,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "member_epoch",
         kafka: "3",
-        ottla: "2",
+        ottla: &["2"],
         reason: "Kafka resolves a pattern asynchronously, so the test polls it until the partitions are revoked",
     },
     KnownDifference {
@@ -63,7 +70,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "member_id",
         kafka: "",
-        ottla: "<new member",
+        ottla: &["<new member *>"],
         reason: "Ottla prefixes the member ID with the client ID, as in classic groups; Kafka returns a bare UUID",
     },
     KnownDifference {
@@ -72,7 +79,7 @@ pub(crate) const CONSUMERS: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "member_assignment",
         kafka: "consumed",
-        ottla: "",
+        ottla: &[r#""\0\x01\0\0\0\0\xff\xff\xff\xff""#],
         reason: "on a downgrade to the classic protocol, Ottla stores the current assignment, not the target",
     },
 ];

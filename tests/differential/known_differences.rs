@@ -19,8 +19,8 @@ pub(crate) struct KnownDifference {
     pub(crate) path: &'static str,
     /// Substring of Apache Kafka's value.
     pub(crate) kafka: &'static str,
-    /// Substring of Ottla's value.
-    pub(crate) ottla: &'static str,
+    /// What Ottla must return wherever it differs: `VALUE`, `FIELD: VALUE` or `API.FIELD: VALUE`. `*` matches any text.
+    pub(crate) ottla: &'static [&'static str],
     #[allow(dead_code, reason = "read only through Debug, in the report of stale entries")]
     pub(crate) reason: &'static str,
 }
@@ -43,14 +43,69 @@ impl KnownDifference {
             && self.versions.contains(&version)
             && path.contains(self.path)
             && kafka.contains(self.kafka)
-            && ottla.contains(self.ottla)
+            && self.expects(api, path, ottla)
     }
+
+    fn expects(&self, api: &str, path: &str, value: &str) -> bool {
+        let field = format!("{}: {value}", last_field(path));
+        let forms = [value, &field, &format!("{api}.{field}")];
+        self.ottla.iter().any(|pattern| forms.iter().any(|form| matches(pattern, form)))
+    }
+}
+
+/// `configs` for `results[a.b].configs[c.d]`.
+fn last_field(path: &str) -> &str {
+    let path = if path.ends_with(']') { path.rsplit_once('[').map_or(path, |(field, _)| field) } else { path };
+    path.rsplit('.').next().unwrap_or(path)
+}
+
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((head, tail)) = pattern.split_once('*') else { return pattern == text };
+    let Some(rest) = text.strip_prefix(head) else { return false };
+    (0..=rest.len()).filter_map(|start| rest.get(start..)).any(|rest| matches(tail, rest))
 }
 
 /// Returns all known differences, including the cluster, consumer and security ones.
 pub(crate) fn all() -> impl Iterator<Item = &'static KnownDifference> {
     GENERAL.iter().chain(CLUSTER).chain(CONSUMERS).chain(SECURITY)
 }
+
+/// Both brokers store nothing, but with different error codes.
+const REJECTED: &[&str] = &["Produce.error_code: INVALID_RECORD"];
+/// Only Ottla stores nothing.
+const REJECTED_WHOLE: &[&str] = &[
+    "Produce.error_code: INVALID_RECORD",
+    "base_offset: -1",
+    "high_watermark: 0",
+    "last_stable_offset: 0",
+    "records: nothing",
+    "ListOffsets.error_code: NONE",
+];
+/// Ottla stores three records with sequential offsets, and finds the second by its timestamp.
+const RENUMBERED: &[&str] = &[
+    "error_code: NONE",
+    "base_offset: 0",
+    "high_watermark: 3",
+    "last_stable_offset: 3",
+    "records: 0..=2 epoch 0 attributes * records 3 deltas [0, 1, 2] bytes * valid true",
+    "ListOffsets.offset: 1",
+    "ListOffsets.timestamp: *",
+    "ListOffsets.leader_epoch: 0",
+];
+/// Ottla returns the partition's ten records.
+const FETCHED_ALL: &[&str] = &[
+    "error_code: NONE",
+    "high_watermark: 10",
+    "last_stable_offset: 10",
+    "log_start_offset: 0",
+    "aborted_transactions: None",
+    "records: * epoch 0 attributes 0x0 records 2 deltas [0, 1] bytes * valid true",
+    "responses: {*partition_index: 0, error_code: NONE, high_watermark: 10, *",
+];
+const TOPIC_TWICE: &[&str] = &[
+    "partitions: nothing",
+    r#"topics: {name: "at", partitions: [{partition_index: 1, error_code: NONE, * offset: 0, *"#,
+];
 
 const GENERAL: &[KnownDifference] = &[
     KnownDifference {
@@ -59,7 +114,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "[ottla.",
         kafka: "nothing",
-        ottla: "ottla.",
+        ottla: &[r#"{name: "ottla.*"#],
         reason: "Ottla has its own config keys",
     },
     KnownDifference {
@@ -68,7 +123,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "[confluent.",
         kafka: "nothing",
-        ottla: "confluent.",
+        ottla: &[r#"{name: "confluent.*"#],
         reason: "Ottla supports Confluent's schema validation config keys",
     },
     KnownDifference {
@@ -77,7 +132,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "api_keys",
         kafka: "",
-        ottla: "",
+        ottla: &["min_version: 0", "api_keys: nothing"],
         reason: "Ottla advertises only the APIs that it implements",
     },
     KnownDifference {
@@ -86,7 +141,12 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "features",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "finalized_features_epoch: *",
+            "finalized_features: nothing",
+            "supported_features: nothing",
+            r#"finalized_features: {name: "kraft.version", max_version_level: 1, min_version_level: 1}"#,
+        ],
         reason: "Ottla advertises only the features that it implements",
     },
     KnownDifference {
@@ -95,7 +155,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "None",
-        ottla: "<words>",
+        ottla: &["<words>"],
         reason: "Ottla returns an error message where Kafka returns none",
     },
     KnownDifference {
@@ -104,7 +164,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "NONE",
-        ottla: "None",
+        ottla: &["None"],
         reason: "on success, Ottla returns a null error message and Kafka returns NONE",
     },
     KnownDifference {
@@ -113,7 +173,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "\"\"",
-        ottla: "None",
+        ottla: &["None"],
         reason: "on success, Ottla returns a null error message and Kafka an empty one",
     },
     KnownDifference {
@@ -122,7 +182,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "configs[min.insync.replicas].config_source",
         kafka: "3",
-        ottla: "5",
+        ottla: &["5"],
         reason: "Kafka sets this key cluster-wide for eligible leader replicas (KIP-966); Ottla does not",
     },
     KnownDifference {
@@ -131,7 +191,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "configs[min.insync.replicas]",
         kafka: "",
-        ottla: "",
+        ottla: &["config_source: 5", "source: 5", "synonyms: nothing", "configs: nothing"],
         reason: "Kafka sets this key cluster-wide for eligible leader replicas (KIP-966); Ottla does not",
     },
     KnownDifference {
@@ -140,7 +200,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "value",
         kafka: "",
-        ottla: "",
+        ottla: &[r#""5000""#, r#""compact,delete""#, r#""true""#],
         reason: "Ottla returns the normalized value, as DescribeConfigs does on both brokers",
     },
     KnownDifference {
@@ -149,7 +209,14 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "error_code: INVALID_REQUEST",
+            "error_code: NONE",
+            "name: None",
+            "brokers: {node_id: 1, *",
+            "cluster_id: <own>",
+            "controller_id: 1",
+        ],
         reason: "Kafka throws a NullPointerException; Ottla rejects the request as invalid",
     },
     KnownDifference {
@@ -158,7 +225,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "topics[meta.one]",
         kafka: "nothing",
-        ottla: "NONE",
+        ottla: &[r#"{error_code: NONE, name: "meta.one", *"#],
         reason: "Kafka ignores topic names if the request contains a topic ID",
     },
     KnownDifference {
@@ -167,7 +234,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
-        ottla: "INVALID_TOPIC_EXCEPTION",
+        ottla: &["INVALID_TOPIC_EXCEPTION"],
         reason: "Kafka fails on an invalid name; Ottla returns the same error as for Metadata",
     },
     KnownDifference {
@@ -176,7 +243,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: 0..=2,
         path: "",
         kafka: "closed",
-        ottla: "",
+        ottla: &[r#"{responses: [{name: "in.old", *{index: 0, error_code: NONE, *"#],
         reason: "Kafka advertises these versions but closes the connection; Ottla supports 0.8 to 0.10 clients",
     },
     KnownDifference {
@@ -185,7 +252,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &["error_code: UNSUPPORTED_COMPRESSION_TYPE", "log_start_offset: 0"],
         reason: "Kafka fails on an unknown codec; Ottla returns a specific error",
     },
     KnownDifference {
@@ -194,7 +261,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &["error_code: UNSUPPORTED_COMPRESSION_TYPE", "log_start_offset: 0"],
         reason: "Kafka fails on an unknown codec; Ottla returns a specific error",
     },
     KnownDifference {
@@ -203,7 +270,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
@@ -212,7 +279,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
@@ -221,7 +288,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
@@ -230,7 +297,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
@@ -239,7 +306,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED_WHOLE,
         reason: "Ottla rejects trailing bytes after the batch; Kafka silently drops them",
     },
     KnownDifference {
@@ -248,7 +315,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &["records: * epoch 0 attributes 0x0 records 3 deltas [0, 1, 2] bytes * valid true"],
         reason: "Ottla assigns sequential offsets; Kafka keeps the offset deltas, so consumers skip records",
     },
     KnownDifference {
@@ -257,7 +324,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "records",
         kafka: "",
-        ottla: "",
+        ottla: &["records: * epoch 0 attributes 0x1 records 3 deltas [0, 1, 2] bytes * valid true"],
         reason: "the deflate implementations compress the same records to different bytes",
     },
     KnownDifference {
@@ -266,7 +333,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "records",
         kafka: "",
-        ottla: "",
+        ottla: &["records: * epoch 0 attributes 0x1 records 3 deltas [0, 1, 2] bytes * valid true"],
         reason: "the deflate implementations compress the same records to different bytes",
     },
     KnownDifference {
@@ -275,7 +342,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: RENUMBERED,
         reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
@@ -284,7 +351,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: RENUMBERED,
         reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
@@ -293,7 +360,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: RENUMBERED,
         reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
@@ -302,7 +369,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: RENUMBERED,
         reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
@@ -311,7 +378,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED_WHOLE,
         reason: "Ottla always rejects a wrong record length; Kafka accepts it if compressed, which blocks consumers",
     },
     KnownDifference {
@@ -320,7 +387,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED_WHOLE,
         reason: "Ottla always rejects a wrong record length; Kafka accepts it if compressed, which blocks consumers",
     },
     KnownDifference {
@@ -329,7 +396,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
@@ -338,17 +405,35 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "records: a flipped bit",
+        scenario: "records: a flipped bit, gzip",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: REJECTED,
         reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
+    },
+    KnownDifference {
+        scenario: "records: a flipped bit, snappy",
+        api: "",
+        versions: ALL_VERSIONS,
+        path: "",
+        kafka: "",
+        ottla: RENUMBERED,
+        reason: "this stream has no checksum, so the bit changes an offset delta, which Ottla assigns anyway",
+    },
+    KnownDifference {
+        scenario: "records: a flipped bit, zstd",
+        api: "",
+        versions: ALL_VERSIONS,
+        path: "",
+        kafka: "",
+        ottla: RENUMBERED,
+        reason: "this stream has no checksum, so the bit changes an offset delta, which Ottla assigns anyway",
     },
     KnownDifference {
         scenario: "records: two streams",
@@ -356,7 +441,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: RENUMBERED,
         reason: "Ottla recompresses a stream that some consumers cannot read; Kafka keeps or rejects it",
     },
     KnownDifference {
@@ -365,7 +450,10 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "records: 0..=2 epoch 0 attributes * records 3 deltas [0, 1, 2] bytes * valid true",
+            "Produce.error_code: INVALID_RECORD",
+        ],
         reason: "Ottla recompresses a stream that some consumers cannot read; Kafka keeps or rejects it",
     },
     KnownDifference {
@@ -374,7 +462,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "responses[",
         kafka: "nothing",
-        ottla: "name",
+        ottla: &["{name: *, partition_responses: []}"],
         reason: "Ottla's response includes every requested topic, even one without partitions",
     },
     KnownDifference {
@@ -383,7 +471,14 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "partition_responses: {index: 5, error_code: NONE, *",
+            "base_offset: *0",
+            "base_offset: *2",
+            "base_offset: *4",
+            "base_offset: *6",
+            "base_offset: *8",
+        ],
         reason: "no client sends this; Ottla appends and acknowledges both batches",
     },
     KnownDifference {
@@ -392,7 +487,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &["partition_responses: nothing", "responses: {*partition_responses: [{index: 7, error_code: NONE, *"],
         reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
@@ -401,7 +496,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "log_append_time_ms",
         kafka: "<above 0>",
-        ottla: "-1",
+        ottla: &["-1"],
         reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
     KnownDifference {
@@ -410,7 +505,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "log_append_time_ms",
         kafka: "<above 0>",
-        ottla: "-1",
+        ottla: &["-1"],
         reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
     KnownDifference {
@@ -419,7 +514,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "log_append_time_ms",
         kafka: "<above 0>",
-        ottla: "-1",
+        ottla: &["-1"],
         reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
     KnownDifference {
@@ -428,7 +523,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: FETCHED_ALL,
         reason: "Kafka fails on the out-of-range value; Ottla clamps it",
     },
     KnownDifference {
@@ -437,7 +532,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: FETCHED_ALL,
         reason: "Kafka fails on the out-of-range value; Ottla clamps it",
     },
     KnownDifference {
@@ -446,7 +541,15 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "error_code: NONE",
+            "high_watermark: 10",
+            "high_watermark: 7",
+            "last_stable_offset: 10",
+            "last_stable_offset: 7",
+            "log_start_offset: 0",
+            "records: 0..=1 epoch 0 attributes 0x0 records 2 deltas [0, 1] bytes * valid true",
+        ],
         reason: "Kafka fails on the out-of-range value; Ottla clamps it",
     },
     KnownDifference {
@@ -455,7 +558,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: TOPIC_TWICE,
         reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
@@ -464,7 +567,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: TOPIC_TWICE,
         reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
@@ -473,7 +576,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &["offset: 7"],
         reason: "Kafka returns the offset of a deleted record",
     },
     KnownDifference {
@@ -482,7 +585,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
-        ottla: "INVALID_REQUEST",
+        ottla: &["INVALID_REQUEST"],
         reason: "Kafka reports a server error for an invalid request",
     },
     KnownDifference {
@@ -491,7 +594,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
-        ottla: "INVALID_REQUEST",
+        ottla: &["INVALID_REQUEST"],
         reason: "Kafka reports a server error for an invalid request",
     },
     KnownDifference {
@@ -500,7 +603,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "topics[read]",
         kafka: "nothing",
-        ottla: "partitions: []",
+        ottla: &[r#"{name: "read", partitions: []}"#],
         reason: "Ottla's response includes every requested topic, even one without partitions",
     },
     KnownDifference {
@@ -509,7 +612,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "\"\"",
-        ottla: "<words>",
+        ottla: &["<words>"],
         reason: "Ottla returns an error message where Kafka returns none",
     },
     KnownDifference {
@@ -518,7 +621,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "\"\"",
-        ottla: "None",
+        ottla: &["None"],
         reason: "Ottla encodes an absent error message as null, and Kafka as an empty string",
     },
     KnownDifference {
@@ -527,7 +630,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "\"\"",
-        ottla: "None",
+        ottla: &["None"],
         reason: "Ottla encodes an absent error message as null, and Kafka as an empty string",
     },
     KnownDifference {
@@ -536,7 +639,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_message",
         kafka: "\"\"",
-        ottla: "None",
+        ottla: &["None"],
         reason: "Ottla encodes an absent error message as null, and Kafka as an empty string",
     },
     KnownDifference {
@@ -545,7 +648,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &["responses: nothing", "partitions: {partition_index: 9, error_code: UNKNOWN_TOPIC_OR_PARTITION, *"],
         reason: "Kafka lists failed partitions first, so a topic may appear twice in its response",
     },
     KnownDifference {
@@ -554,7 +657,12 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
-        ottla: "",
+        ottla: &[
+            "records: 0..=1 epoch 0 attributes 0x0 records 2 deltas [0, 1] bytes * valid true",
+            "records: 2..=3 epoch 0 attributes 0x0 records 2 deltas [0, 1] bytes * valid true",
+            "records: 4..=6 epoch 0 attributes 0x3 records 3 deltas [0, 1, 2] bytes * valid true",
+            "partitions: {partition_index: 1, error_code: NONE, high_watermark: 7, *",
+        ],
         reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
@@ -563,7 +671,7 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "groups[join.errors]",
         kafka: "join.errors",
-        ottla: "nothing",
+        ottla: &["nothing"],
         reason: "Ottla does not create a group for a rejected join",
     },
     KnownDifference {
@@ -572,7 +680,28 @@ const GENERAL: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "log_append_time_ms",
         kafka: "<above 0>",
-        ottla: "-1",
+        ottla: &["-1"],
         reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
 ];
+
+#[test]
+fn no_entry_accepts_an_arbitrary_response() {
+    for known in all() {
+        for (path, value) in
+            [("error_code", "CORRUPT_MESSAGE"), ("records[0]", "0..=2 epoch 0 valid false"), ("", "closed")]
+        {
+            assert!(!known.expects(known.api, path, value), "{known:?}");
+        }
+    }
+}
+
+#[test]
+fn a_corrupt_batch_that_is_stored_is_no_known_difference() {
+    let is_known = |code: &str| {
+        let path = "responses[a.b].partition_responses[3].error_code";
+        let difference = (path.to_owned(), "UNKNOWN_SERVER_ERROR".to_owned(), code.to_owned());
+        all().any(|known| known.covers("records: a flipped bit, gzip", "Produce", 12, &difference))
+    };
+    assert!(is_known("INVALID_RECORD") && !is_known("NONE"));
+}

@@ -9,7 +9,7 @@ pub(crate) const SECURITY: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
-        ottla: "INVALID_REQUEST",
+        ottla: &["INVALID_REQUEST"],
         reason: "Kafka reports a server error for an invalid ACL whose type, pattern, operation or permission is ANY",
     },
     KnownDifference {
@@ -18,7 +18,7 @@ pub(crate) const SECURITY: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "results[e].error_code",
         kafka: "DUPLICATE_RESOURCE",
-        ottla: "NONE",
+        ottla: &["NONE"],
         reason: "Ottla accepts both mechanisms for a user in one request; Kafka accepts only one",
     },
     KnownDifference {
@@ -27,7 +27,7 @@ pub(crate) const SECURITY: &[KnownDifference] = &[
         versions: ALL_VERSIONS,
         path: "results[e].error_message",
         kafka: "<words>",
-        ottla: "None",
+        ottla: &["None"],
         reason: "Ottla accepts both mechanisms for a user in one request; Kafka accepts only one",
     },
 ];

@@ -165,12 +165,13 @@ fn describe_batches(bytes: &[u8]) -> Tree {
         // Ignore the CRC if it covers a broker timestamp or a producer ID.
         let crc = if append_time || batch.has_producer_id() { 0 } else { batch.crc() };
         Tree::atom(format!(
-            "{}..={} epoch {} attributes {:#x} records {} bytes {} sequence {}/{} crc {crc:08x} valid {}",
+            "{}..={} epoch {} attributes {:#x} records {} deltas {:?} bytes {} sequence {}/{} crc {crc:08x} valid {}",
             batch.base_offset(),
             batch.last_offset(),
             batch.partition_leader_epoch(),
             batch.attributes(),
             batch.record_count(),
+            first_offset_deltas(&batch),
             batch.size_bytes(),
             batch.producer_epoch(),
             batch.base_sequence(),
@@ -178,4 +179,11 @@ fn describe_batches(bytes: &[u8]) -> Tree {
         ))
     });
     Tree::List(described.collect())
+}
+
+/// The offset deltas of the first few records that can be read.
+fn first_offset_deltas(batch: &protocol::records::Batch<'_>) -> Vec<i64> {
+    let Some(Ok(piece)) = batch.record_pieces(1 << 20).next() else { return Vec::new() };
+    let records = (&piece).into_iter().map_while(Result::ok);
+    records.take(4).map(|record| record.offset - batch.base_offset()).collect()
 }
