@@ -9,6 +9,7 @@
 
 mod duration;
 mod kubernetes;
+mod numbers;
 pub mod properties;
 pub mod providers;
 mod size;

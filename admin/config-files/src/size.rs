@@ -1,6 +1,6 @@
 //! The one parser of sizes such as `64MiB`, for settings, files and command-line options.
 
-use crate::topic_config_values::{parse_integer, ratio};
+use crate::numbers::{parse_integer, ratio};
 
 /// What a unit without an `i`, such as `MB` or `m`, means. Each place keeps the meaning that it was released with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

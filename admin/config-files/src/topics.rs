@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::kubernetes::{Resource, object_name};
+use crate::numbers::parse_integer;
 use crate::sources::Source;
 use crate::topic_config_values;
 use crate::unknown_keys::{self, closest_match};
@@ -303,7 +304,7 @@ impl Reader<'_> {
         let mut found = Vec::with_capacity(topics.len());
         for (name, node) in topics {
             let topic = self.native_topic(node, name);
-            let is_number = text_of(node).and_then(topic_config_values::parse_integer).is_some();
+            let is_number = text_of(node).and_then(parse_integer).is_some();
             if is_number || (normalize_key(name) == "config" && matches!(topic, ParsedTopic::Invalid { .. })) {
                 let reason =
                     format!("{name}: expected a topic with partitions, replicas and config; check its indentation");
@@ -495,7 +496,7 @@ fn parse_setting_pair(node: &Node) -> Option<(String, Node)> {
 }
 
 fn parse_count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
-    let number = topic_config_values::parse_integer(text).filter(|number| *number >= 1);
+    let number = parse_integer(text).filter(|number| *number >= 1);
     number
         .and_then(|number| number.try_into().ok())
         .ok_or_else(|| format!("{text} is not a positive integer in the allowed range"))

@@ -15,6 +15,7 @@ mod log_offsets;
 mod monitor;
 mod persistence;
 mod progress;
+mod queue_status;
 mod receipt;
 mod registry;
 mod session;

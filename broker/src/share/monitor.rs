@@ -3,8 +3,7 @@
 //! A partition is stalled while it has lag and the group finishes none of its records. The cause does not matter, so
 //! this also covers a group without members, a blocked dead-letter queue, and a partition that its leader cannot load.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::health::{self, Finding};
@@ -16,6 +15,7 @@ use tracing::warn;
 
 use super::dead_letters::unusable_queue;
 use super::progress::{PartitionProgress, read_progress};
+use super::queue_status::{QueueStatus, Stall, Waiting};
 use super::registry::SharePartitions;
 use crate::coordinator::GroupCoordinators;
 use crate::mutex::lock;
@@ -30,59 +30,6 @@ const QUICK_CHECK: Duration = Duration::from_millis(200);
 const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// After how many lock durations without progress a stall is reported. A member that hangs costs only one.
 const STALL_LOCK_DURATIONS: u32 = 2;
-
-/// The result of the last check of each group.
-#[derive(Default)]
-pub(crate) struct QueueMonitor {
-    groups: Mutex<BTreeMap<String, QueueStatus>>,
-    /// Held during a check. The duration of the last one.
-    checking: tokio::sync::Mutex<Duration>,
-}
-
-#[derive(Default)]
-struct QueueStatus {
-    /// By topic name; `None` if the lag of any partition is unknown.
-    lag: BTreeMap<Arc<str>, Option<i64>>,
-    /// The partitions that have lag.
-    waiting: HashMap<PartitionKey, Waiting>,
-    stall: Option<Stall>,
-    has_members: bool,
-    is_stall_logged: bool,
-}
-
-#[derive(Clone, Copy)]
-struct Waiting {
-    /// The start offset and the number of finished records after it.
-    position: (i64, i64),
-    since: Instant,
-}
-
-/// The partition that has made no progress for the longest time.
-struct Stall {
-    topic: Arc<str>,
-    partition: i32,
-    duration: Duration,
-}
-
-/// What the metrics report about one group.
-pub(crate) struct QueueFigures {
-    pub(crate) group_id: String,
-    /// By topic, without the topics whose lag is partly unknown.
-    pub(crate) lag: Vec<(Arc<str>, i64)>,
-    pub(crate) stalled: Duration,
-}
-
-impl QueueMonitor {
-    /// The figures of the first `groups_max` groups.
-    pub(crate) fn figures(&self, groups_max: usize) -> Vec<QueueFigures> {
-        let figures = |(group_id, status): (&String, &QueueStatus)| QueueFigures {
-            group_id: group_id.clone(),
-            lag: status.lag.iter().filter_map(|(topic, lag)| Some((Arc::clone(topic), (*lag)?))).collect(),
-            stalled: status.stall.as_ref().map_or(Duration::ZERO, |stall| stall.duration),
-        };
-        lock(&self.groups).iter().take(groups_max).map(figures).collect()
-    }
-}
 
 impl SharePartitions {
     /// Checks the groups now if that is quick. Otherwise the results of the periodic check stand.

@@ -7,6 +7,7 @@
 //! Lock order: the registry's map, then a share partition's state.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,9 +18,8 @@ use state::cluster::ApiError;
 
 use super::dead_letters::{DeadLetterCounts, DeadLetterQueues};
 use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader, base_bytes};
-use super::monitor::QueueMonitor;
 use super::persistence;
-use super::start_offsets::StartTurns;
+use super::queue_status::QueueMonitor;
 use crate::cluster::Cluster;
 use crate::config::ShareGroupSettings;
 use crate::coordinator::{GroupCoordinators, ShareCoordinators};
@@ -33,7 +33,8 @@ pub(crate) struct SharePartitions {
     pub(super) coordinators: Arc<ShareCoordinators>,
     pub(super) groups: Arc<GroupCoordinators>,
     pub(super) dead_letters: DeadLetterQueues,
-    pub(super) start_turns: StartTurns,
+    /// Groups share these by hash, so that few save start offsets at a time.
+    start_turns: [tokio::sync::Mutex<()>; 16],
     pub(crate) monitor: QueueMonitor,
     loaded: Mutex<HashMap<SharePartitionKey, Arc<ShareLeader>>>,
     acknowledged: [AtomicU64; AcknowledgeType::ALL.len()],
@@ -99,6 +100,12 @@ impl SharePartitions {
 
     pub(crate) fn coordinators(&self) -> &Arc<ShareCoordinators> {
         &self.coordinators
+    }
+
+    /// Lets one member at a time start a group's topics. The others then find nothing left to do.
+    pub(super) fn start_turn(&self, group_id: &str) -> &tokio::sync::Mutex<()> {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(group_id);
+        &self.start_turns[hash as usize % self.start_turns.len()]
     }
 
     /// The current settings of a group.

@@ -4,13 +4,11 @@
 //! coordinator applies `share.auto.offset.reset` when the group subscribes. From then on the group knows the topic, and
 //! a partition that is added to it starts at offset 0.
 
-use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use coordinators::group::{ShareGroup, ShareGroupOperation, Topics, UnstartedTopic};
 use coordinators::share::ShareOperation;
 use protocol::ErrorCode;
-use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
@@ -25,16 +23,6 @@ const STEP_PARTITIONS: usize = 1024;
 /// How often an offset is looked up, because a new topic's leaders may not be ready yet.
 const LOOKUP_ATTEMPTS: usize = 6;
 const LOOKUP_BACKOFF: Duration = Duration::from_millis(200);
-/// How many groups save start offsets at a time, at most.
-const TURNS: usize = 16;
-
-/// Lets one member at a time start a group's topics. The others then find nothing left to do.
-#[derive(Default)]
-pub(super) struct StartTurns {
-    turns: [Mutex<()>; TURNS],
-    hasher: RandomState,
-}
-
 /// Why a member cannot have its assignment.
 pub(crate) enum StartFailure {
     Unavailable,
@@ -51,8 +39,8 @@ pub(crate) async fn save_start_offsets(
     member_id: &str,
     may_wait: bool,
 ) -> Result<(), StartFailure> {
-    let (starts, mut has_new_topics) = (&registry.start_turns, true);
-    let turn = &starts.turns[starts.hasher.hash_one(group_id) as usize % TURNS];
+    let mut has_new_topics = true;
+    let turn = registry.start_turn(group_id);
     let find = async || {
         let group = registry.groups.operate_share_group(group_id, ShareGroupOperation::Describe).await;
         let group = group.map_err(|error| error.error)?;
