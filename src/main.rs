@@ -16,7 +16,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// The jemalloc configuration. Two arenas are enough for the broker's threads and waste little memory. Thread caches
 /// hold only allocations up to 4 KB: a record batch is allocated by one thread and freed by another, so each thread
 /// would otherwise cache dozens of batches per size class. A background thread releases unused pages after one second;
-/// by default, jemalloc waits ten seconds and releases pages only while allocating.
+/// by default, jemalloc waits ten seconds and releases pages only while allocating. A small allocation may split a large
+/// free range; by default it takes new pages instead, so that alternating sizes hold four times their live memory.
 ///
 /// Settings that save more memory cost CPU. With one arena, threads contend for it and single records cost twice as
 /// much. `dirty_decay_ms:0` doubles the cost of producing, and a separate arena for large buffers
@@ -25,8 +26,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 // and the text is NUL-terminated.
 #[allow(unsafe_code)]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-pub static MALLOC_CONF: &[u8; 86] =
-    b"narenas:2,tcache_max:4096,background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0\0";
+pub static MALLOC_CONF: &[u8; 114] =
+    b"narenas:2,tcache_max:4096,background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0,lg_extent_max_active_fit:16\0";
 
 fn main() -> ExitCode {
     broker::abort_on_panic();

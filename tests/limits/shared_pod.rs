@@ -31,12 +31,15 @@ fn tools_stream_highly_compressed_records() {
     let mut client = broker.connect();
     client.create_topic("small", 2, &FOREVER);
     assert!(all_ok(&client.produce("small", 0..2, &batch(Codec::Zstd, RECORDS / 2, 400))));
+    client.create_topic("medium", 8, &FOREVER);
+    (0..5).for_each(|_| assert!(all_ok(&client.produce("medium", 0..8, &batch(Codec::None, 100, 10_000)))));
     broker.run_tool("group reset workers --share --topic small --to earliest");
     for (line, expected) in [
         ("kafka-console-consumer --topic small --from-beginning --max-messages 1", 1),
         ("consume small --group readers -e", RECORDS),
         ("consume small -e -n 10000 -o json", 10_000),
         ("consume small --newest 10", 10),
+        ("consume medium --newest 10000", 4000),
         ("consume small --share --group workers -n 1000", 1000),
     ] {
         let (lines, peak_bytes) = broker.run_tool(line);
