@@ -45,7 +45,7 @@ async fn a_forgotten_drill_is_reported_and_keeps_no_later_records() {
     create_topic(&cluster, "events", 1, &TIERED).await;
     create_topic(&cluster, "empty", 1, &[]).await;
     produce(&cluster, "events", 0, 0..100).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     run(&broker.address, "backup now");
     let (drill, _) = start(&url, &[RESTORE]).await;
     run(&drill.address, "backup now");
@@ -68,7 +68,7 @@ async fn a_read_only_backup_is_restored_into_no_bucket_or_another_one() {
     for topic in ["events", "orders"] {
         produce(&cluster, topic, 0, 0..150).await;
     }
-    await_eviction(&original.address, "events");
+    await_eviction(&original, "events");
     run(&original.address, "backup now");
     drop(original);
     store.set_mode(Mode::ReadOnly);

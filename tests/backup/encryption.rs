@@ -22,7 +22,7 @@ async fn only_the_right_keys_read_or_continue_an_encrypted_backup() {
     create_topic(&cluster, "orders", 1, &[]).await;
     produce(&cluster, "events", 0, 0..100).await;
     produce(&cluster, "orders", 0, 0..10).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     run(&broker.address, "backup now");
     let before = store.keys();
     for key in before.iter().filter(|key| !key.contains("/generations/")) {
@@ -44,7 +44,7 @@ async fn only_the_right_keys_read_or_continue_an_encrypted_backup() {
 
     let (broker, cluster) = connect(broker.restart_with(&[&setting(&both)])).await;
     produce(&cluster, "events", 0, 100..200).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     run(&broker.address, "backup now");
     let verified = try_run(&broker.address, &format!("backup verify --encryption-key-file {both}"), "");
     let keys_in_use = String::from_utf8(verified.stderr).unwrap();

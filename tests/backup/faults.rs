@@ -31,7 +31,7 @@ async fn a_failing_bucket_is_reported_once_and_delays_nothing_else() {
         create_topic(&cluster, "events", 1, &TIERED).await;
         create_topic(&cluster, "plain", 1, &[]).await;
         produce(&cluster, "events", 0, 0..100).await;
-        await_eviction(&broker.address, "events");
+        await_eviction(&broker, "events");
         store.set_mode(mode);
 
         let (broker, cluster) = connect(broker.restart()).await;
@@ -59,7 +59,7 @@ async fn a_consumer_stops_at_a_damaged_object_until_it_is_put_back() {
     let (mut broker, mut cluster) = start(&url, &[]).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     produce(&cluster, "events", 0, 0..100).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     run(&broker.address, "backup now");
     let key = first_slice(&store);
     let intact = store.object(&key).unwrap();
@@ -76,7 +76,7 @@ async fn a_consumer_stops_at_a_damaged_object_until_it_is_put_back() {
         assert_fails(&broker.address, "doctor --read-only", key.strip_prefix("backup/").unwrap());
         assert_fails(&broker.address, "backup verify", "events-0, offsets 0 to");
         produce(&cluster, "events", 0, end - 1..end).await;
-        await_eviction(&broker.address, "events");
+        await_eviction(&broker, "events");
         store.set_object(&key, intact.clone());
         assert_records(&cluster, "events", 0..end).await;
     }
@@ -154,7 +154,7 @@ async fn a_wrong_or_removed_bucket_setting_hides_no_tiered_records() {
     let (mut broker, mut cluster) = start(&url, &[]).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     produce(&cluster, "events", 0, 0..100).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     for (first, wrong, message) in
         [(100, store.url("typo"), "lacks this cluster's objects"), (300, String::new(), "ottla.bucket is not set")]
     {

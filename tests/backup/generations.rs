@@ -54,14 +54,14 @@ async fn a_drill_changes_nothing_and_is_never_restored_by_accident() {
     let (original, cluster) = start(&url, &[]).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     produce(&cluster, "events", 0, 0..300).await;
-    await_eviction(&original.address, "events");
+    await_eviction(&original, "events");
     run(&original.address, "backup now");
     let before = store.keys();
 
     let (drill, drill_cluster) = start(&url, &[RESTORE, FREQUENT_POINTS, SHORT_RETENTION]).await;
     assert!(metric(&drill, "ottla_bucket_downloaded_bytes_total") < 1e6, "tiered records stay in the bucket");
     produce(&drill_cluster, "events", 0, 300..400).await;
-    await_eviction(&drill.address, "events");
+    await_eviction(&drill, "events");
     assert_records(&drill_cluster, "events", 0..400).await;
     run(&drill.address, "topic delete events");
     let [first, second] = &generations(&url)[..] else { panic!() };
@@ -91,7 +91,7 @@ async fn a_successor_keeps_the_tiered_records_that_its_ancestor_deletes() {
     for topic in ["events", "plain"] {
         produce(&cluster, topic, 0, 0..300).await;
     }
-    await_eviction(&original.address, "events");
+    await_eviction(&original, "events");
     run(&original.address, "backup now");
     let (successor, cluster) = start(&url, &[RESTORE, FREQUENT_POINTS, SHORT_RETENTION]).await;
     run(&successor.address, "backup now");

@@ -23,7 +23,7 @@ async fn a_cluster_is_restored_after_sweeps() {
     for topic in ["events", "plain"] {
         produce(&cluster, topic, 0, 0..2010).await;
     }
-    await_eviction(&original.address, "events");
+    await_eviction(&original, "events");
     original.await_line(&["deleted expired objects"]);
     run(&original.address, "backup now");
     drop(original);

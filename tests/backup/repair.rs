@@ -40,7 +40,7 @@ async fn the_audit_has_lost_and_resized_objects_uploaded_again() {
     broker.await_line(&["ERROR", "objects of events-0"]);
     broker.await_line(&["uploaded records again", "first=0"]);
     run(&broker.address, EVICT);
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     wait_until("the problem ends", || metric(&broker, "ottla_backup_problems") == 0.0);
     let (_broker, cluster) = connect(broker.restart()).await;
     assert_records(&cluster, "events", 0..300).await;
@@ -53,7 +53,7 @@ async fn a_restarted_broker_evicts_nothing_that_the_bucket_has_lost() {
     broker.crash();
     keys(&store, "slices").iter().for_each(|key| store.remove(key));
     let broker = broker.restart_with(&["log.local.retention.ms=1"]);
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     // The newest object is a mere manifest, which has a spare.
     store.remove(&slices(&store).pop().unwrap().2);
     let (_broker, cluster) = connect(broker.restart()).await;
@@ -73,7 +73,7 @@ async fn a_full_backup_replaces_corrupt_tiered_records_and_fails_for_those_that_
 
     run(&broker.address, EVICT);
     produce(&cluster, "events", 0, 300..350).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     let (_, lost_start, key) = slices(&store).pop().unwrap();
     store.remove(&key);
     let (broker, cluster) = connect(broker.restart()).await;
@@ -84,7 +84,7 @@ async fn a_full_backup_replaces_corrupt_tiered_records_and_fails_for_those_that_
         let consumed = run(&broker.address, &format!("consume events --from-beginning -n {lost_start}"));
         assert_eq!(consumed.lines().count() as i64, lost_start);
         produce(cluster, "events", 0, 350..360).await;
-        await_eviction(&broker.address, "events");
+        await_eviction(broker, "events");
         assert_records(cluster, "events", 350..360).await;
     }
 }
@@ -95,7 +95,7 @@ async fn losing_the_first_object_after_a_restore_loses_no_inherited_record() {
     drop(start_with_both_copies(&url, &[]).await);
     let (restored, cluster) = start(&url, &[RESTORE, "log.local.retention.ms=1"]).await;
     produce(&cluster, "events", 0, 300..310).await;
-    await_eviction(&restored.address, "events");
+    await_eviction(&restored, "events");
     let (_, lost_start, key) = slices(&store).pop().unwrap();
     store.remove(&key);
     let restarted = restored.restart();
@@ -110,7 +110,7 @@ async fn nothing_is_evicted_while_the_buckets_volume_is_unmounted() {
     let (broker, cluster) = start(&format!("file://{}", mounted.display()), &[]).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     produce(&cluster, "events", 0, 0..10).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     std::fs::rename(&mounted, &elsewhere).unwrap();
     produce(&cluster, "events", 0, 10..20).await;
     broker.await_line(&["ERROR", "cannot upload records", "mounted"]);
@@ -118,7 +118,7 @@ async fn nothing_is_evicted_while_the_buckets_volume_is_unmounted() {
     std::fs::remove_dir_all(&mounted).unwrap();
     std::fs::rename(&elsewhere, &mounted).unwrap();
     broker.resume();
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     assert_records(&cluster, "events", 0..20).await;
 }
 

@@ -22,7 +22,7 @@ async fn every_kind_of_reader_sees_evicted_records() {
     create_topic(&cluster, "events", 1, &TIERED).await;
     assert_eq!(offset_at(&broker.address, "events", "earliest-pending-upload"), Some(0));
     produce(&cluster, "events", 0, 0..600).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
 
     let (broker, cluster) = connect(broker.restart()).await;
     for (time, offset) in [
@@ -82,7 +82,7 @@ async fn read_committed_is_exact_from_every_offset() {
     };
     let local = read_from(0, committed.len()).await;
     run(&broker.address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     for start in 0..*local.last().unwrap() {
         let expected: Vec<i64> = local.iter().copied().filter(|offset| *offset >= start).take(8).collect();
         assert_eq!(read_from(start, expected.len()).await, expected, "from {start}");
@@ -95,7 +95,7 @@ async fn deletion_and_retention_cover_both_tiers_and_free_the_bucket() {
     let (broker, cluster) = start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     produce(&cluster, "events", 0, 0..800).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     run(&broker.address, "topic purge events --partition 0 --before 155");
     let (broker, cluster) = connect(broker.restart()).await;
     let start = || offset_at(&broker.address, "events", "earliest").unwrap();
@@ -112,7 +112,7 @@ async fn deletion_and_retention_cover_both_tiers_and_free_the_bucket() {
     assert_eq!(start(), 800);
     run(&broker.address, "config set --topic events retention.ms=-1");
     produce(&cluster, "events", 0, 800..900).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     assert_records(&cluster, "events", 800..900).await;
 }
 
@@ -162,7 +162,7 @@ async fn more_partitions_than_fit_in_memory_are_all_read_without_thrashing() {
     for partition in (0..24).rev() {
         produce(&cluster, "events", partition, 0..200).await;
     }
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     let (mut consumer, mut next) = (Consumer::new(&cluster), [0; 24]);
     let partitions: Vec<_> = (0..24).map(|index| TopicPartition::new("events", index)).collect();
     consumer.assign(&partitions, StartOffset::Earliest).await.unwrap();
@@ -186,7 +186,7 @@ async fn settings_follow_kafkas_rules() {
     let (broker, cluster) = start(&url, &[]).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     produce(&cluster, "events", 0, 0..100).await;
-    await_eviction(&broker.address, "events");
+    await_eviction(&broker, "events");
     for (change, message) in [
         ("set --topic events cleanup.policy=compact", "compact"),
         ("set --topic events retention.bytes=10 local.retention.bytes=11", "must not be more than retention.bytes"),
@@ -223,6 +223,6 @@ async fn values_that_compaction_has_erased_stay_erased_when_the_topic_is_tiered(
         &broker.address,
         "config set --topic table cleanup.policy=delete remote.storage.enable=true local.retention.ms=1",
     );
-    await_eviction(&broker.address, "table");
+    await_eviction(&broker, "table");
     assert_eq!(count().await, 81);
 }

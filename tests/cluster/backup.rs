@@ -13,7 +13,7 @@ use protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequest
 use protocol::records::{BatchBuilder, Codec};
 use serde_json::Value;
 use test_support::backup::{
-    assert_fails, await_eviction, broker_command, offset_at, run, run_with_input, try_run, wait_until,
+    assert_fails, await_tiered_reads, broker_command, offset_at, run, run_with_input, try_run, wait_until,
 };
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::{FakeS3, Mode};
@@ -213,7 +213,7 @@ async fn a_replaced_node_starts_at_the_tiered_end() {
         for _ in 0..10 {
             producer.send(topic, 0, &[current_record_of_size(300_000)]).await.unwrap();
         }
-        await_eviction(&nodes.bootstrap, topic);
+        await_tiered_reads(&nodes.bootstrap, topic);
     }
     nodes.kill(3);
     std::fs::remove_dir_all(&nodes.data_dirs()[&3]).unwrap();
@@ -314,7 +314,7 @@ async fn a_follower_with_the_last_copy_uploads_a_lost_object_again() {
     let address = &nodes.up[&1].address;
     run(address, "kafka-topics --create --topic events --replica-assignment 1:2 --config remote.storage.enable=true");
     run_with_input(address, "produce events", "a\nb\n");
-    await_eviction(address, "events");
+    await_tiered_reads(address, "events");
     store.keys().iter().filter(|key| key.contains("/slices/")).for_each(|key| store.remove(key));
     run(address, "backup now --full");
     nodes.up[&2].await_line(&["uploaded records again", "first=0"]);

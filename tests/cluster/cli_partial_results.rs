@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::cli_commands::{run, run_failing, run_ok, run_with_stdin};
 use crate::direct_requests::until_readyz;
-use crate::test_cluster::{TestCluster, create_topic};
+use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
 
 /// Kills a broker, and waits until the others no longer see it as a leader or in an ISR of `replicated`.
 async fn kill_and_settle(nodes: &mut TestCluster, id: i32) {
@@ -28,7 +28,7 @@ async fn kill_and_settle(nodes: &mut TestCluster, id: i32) {
 async fn start(settings: &[&str]) -> TestCluster {
     let nodes = TestCluster::start(3, settings);
     let cluster = nodes.client().await;
-    create_topic(&cluster, "single", 3, 1).await;
+    create_assigned_topic(&cluster, "single", &[&[1], &[2], &[3]]).await;
     create_topic(&cluster, "replicated", 1, 3).await;
     nodes.until_in_sync(1, "replicated").await;
     for partition in 0..3 {

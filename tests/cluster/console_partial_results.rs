@@ -8,7 +8,7 @@ use test_support::broker_process::DEADLINE;
 use test_support::http_client::{HttpResponse, send};
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::test_cluster::{TestCluster, create_topic};
+use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -54,7 +54,7 @@ fn find<'a>(list: &'a Value, field: &str, value: impl Into<Value>) -> &'a Value 
 
 /// Creates `orders` with one unreplicated partition on each broker and a record in each. Returns the partition of broker 3.
 async fn create_orders(nodes: &TestCluster) -> i64 {
-    create_topic(&nodes.client().await, "orders", 3, 1).await;
+    create_assigned_topic(&nodes.client().await, "orders", &[&[2], &[3], &[1]]).await;
     for partition in 0..3 {
         post(nodes, "topics/orders/messages", json!({ "value": "needle", "partition": partition })).await;
     }

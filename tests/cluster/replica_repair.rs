@@ -6,8 +6,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use client::{Acks, Producer};
-use protocol::messages::CreateTopicsRequest;
-use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic};
 use protocol::records::Codec;
 use test_support::broker_process::DEADLINE;
 use test_support::http_client::get;
@@ -16,7 +14,7 @@ use test_support::topics::{record_of_size, send_once};
 use tokio::time::{Instant, sleep};
 
 use crate::acked_record_checks::check_replicas;
-use crate::test_cluster::TestCluster;
+use crate::test_cluster::{TestCluster, create_assigned_topic};
 
 const TOPIC: &str = "kept";
 /// The record size, chosen so that three records fill a segment.
@@ -26,17 +24,7 @@ const RECORDS: usize = 8;
 /// Three brokers and one partition with these replicas.
 async fn start_with_partition(replicas: &[i32]) -> TestCluster {
     let nodes = TestCluster::start(3, &["min.insync.replicas=2", "log.segment.bytes=1048576", "log.retention.ms=-1"]);
-    let assignment = CreatableReplicaAssignment { partition_index: 0, broker_ids: replicas.to_vec() };
-    let topic = CreatableTopic {
-        name: TOPIC.into(),
-        num_partitions: -1,
-        replication_factor: -1,
-        assignments: vec![assignment],
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
-    let response = nodes.client().await.any().await.unwrap().send(&request).await.unwrap();
-    assert!(!response.topics[0].error_code.is_error(), "{response:?}");
+    create_assigned_topic(&nodes.client().await, TOPIC, &[replicas]).await;
     nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == replicas.len()).await;
     nodes
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use client::{Cluster, Connection};
 use protocol::ErrorCode;
-use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
 use protocol::messages::describe_quorum::{DescribeQuorumRequest, RequestedPartitionData, RequestedTopicData};
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use security::ClientSecurity;
@@ -254,6 +254,30 @@ pub(crate) async fn create_topic(cluster: &Cluster, name: &str, partitions: i32,
     let response = cluster.any().await.unwrap().send(&request).await.unwrap();
     let result = &response.topics[0];
     assert_eq!(result.error_code, ErrorCode::NONE, "{:?}", result.error_message);
+}
+
+/// Creates a topic with these replicas for each partition. A test that depends on the placement needs this, because the
+/// controller leaves out a broker that is fenced at that moment, as the previous controller is after any election.
+pub(crate) async fn create_assigned_topic(cluster: &Cluster, name: &str, replicas: &[&[i32]]) {
+    let assignment = |(partition_index, ids): (i32, &&[i32])| CreatableReplicaAssignment {
+        partition_index,
+        broker_ids: ids.to_vec(),
+    };
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: (0..).zip(replicas).map(assignment).collect(),
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    let is_created = async || {
+        let result = cluster.any().await.unwrap().send(&request).await.unwrap().topics.remove(0);
+        let has_only_fenced_replicas = result.error_code == ErrorCode::INVALID_REPLICA_ASSIGNMENT;
+        assert!(has_only_fenced_replicas || result.error_code == ErrorCode::NONE, "{result:?}");
+        !has_only_fenced_replicas
+    };
+    crate::direct_requests::eventually("the topic is created", is_created).await;
 }
 
 /// A partition, as a broker sees it.

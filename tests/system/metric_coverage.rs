@@ -30,10 +30,6 @@ use crate::metrics::generate_activity;
 /// Metrics whose events cannot be triggered here, with the test that covers each.
 const COVERED_BY_OTHER_TESTS: &[(&str, &str)] = &[
     ("kafka_log_logmanager_offlinelogdirectorycount", "crash: after_a_failed_flush_nothing_is_acknowledged"),
-    (
-        "kafka_coordinator_transaction_transactionmarkerchannelmanager_logappendretryqueuesize",
-        "broker: queues_count_what_waits",
-    ),
     ("ottla_log_dir_offline", "crash: after_a_failed_flush_nothing_is_acknowledged"),
     ("ottla_replicas_repaired_total", "cluster: damaged_replicas_are_fetched_again"),
     ("ottla_log_dir_stalled", "cluster: a_node_whose_flushes_hang_gives_up_leadership_and_rejoins"),
@@ -96,7 +92,9 @@ const MAY_CHANGE: &[&str] = &[
     "ottla_scrub_last_pass_timestamp_seconds",
     "ottla_scrub_passes_total",
     "kafka_server_kafkaserver_linux_disk_read_bytes",
+    // These two count a transaction only while it is being completed.
     "ottla_transactions_ending",
+    "kafka_coordinator_transaction_transactionmarkerchannelmanager_logappendretryqueuesize",
 ];
 
 /// The observed values of each sample, by metric family.

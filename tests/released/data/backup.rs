@@ -41,7 +41,7 @@ fn backup_of_a_release_is_restored_and_continued() {
         unpack(&sample(release), directory.path());
         let broker = start(directory.path(), data_dir, restore, is_encrypted);
         run_with_input(&broker.address, "produce tiered", "c\n");
-        await_eviction(&broker.address, "tiered");
+        await_eviction(&broker, "tiered");
         assert_eq!(run(&broker.address, "consume tiered --exit-at-end"), "a\nb\nc");
         assert_eq!(run(&broker.address, "consume plain --group readers -n 1"), "b");
         run(&broker.address, "backup now");
@@ -67,7 +67,7 @@ async fn create_backup_sample() {
     run(&broker.address, "group reset readers --topic plain:0 --to 1");
     let mut producer = RawTransactionalProducer::init(&cluster, "open", TransactionProtocol::V2, 60_000).await;
     assert!(producer.send("plain", 0, &["open"]).await.is_none());
-    await_eviction(&broker.address, "tiered");
+    await_eviction(&broker, "tiered");
     run(&broker.address, "backup now");
     broker.crash();
     std::fs::create_dir_all(sample(release).parent().unwrap()).unwrap();

@@ -1,5 +1,6 @@
 //! Helpers for the tests of backup, restore and tiered storage.
 
+use std::fs::{self, DirEntry};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
@@ -79,10 +80,23 @@ pub fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until only tiered storage has the records of partition 0.
-pub fn await_eviction(address: &str, topic: &str) {
-    let end = offset_at(address, topic, "latest");
-    wait_until("all records are evicted", || offset_at(address, topic, "earliest-local") >= end);
+/// Waits until the leader of partition 0 reads all of its records from tiered storage, and returns the log end offset.
+pub fn await_tiered_reads(address: &str, topic: &str) -> i64 {
+    let end = offset_at(address, topic, "latest").expect("the partition has a log end offset");
+    wait_until("all records are evicted", || offset_at(address, topic, "earliest-local") >= Some(end));
+    end
+}
+
+/// Waits until only tiered storage has the records of partition 0. The broker reports an eviction just before it removes
+/// the segments, so a kill in between would bring them back.
+pub fn await_eviction(broker: &BrokerProcess, topic: &str) {
+    let end = await_tiered_reads(&broker.address, topic);
+    let dir = broker.log_dir().join(format!("{topic}-0"));
+    let base_offset = |entry: DirEntry| entry.file_name().to_str()?.strip_suffix(".log")?.parse::<i64>().ok();
+    wait_until("the evicted segments are removed", || {
+        let entries = fs::read_dir(&dir).expect("the partition has a directory");
+        entries.flatten().filter_map(base_offset).all(|offset| offset >= end)
+    });
 }
 
 /// Returns the value of the sample with this name and labels.

@@ -109,6 +109,12 @@ impl BrokerProcess {
         self.directory.path().join("data")
     }
 
+    /// The directory of a broker with one log directory, also if a setting has replaced [`Self::data_dir`].
+    pub(crate) fn log_dir(&self) -> PathBuf {
+        let configured = self.settings.iter().rev().find_map(|setting| setting.strip_prefix("log.dirs="));
+        configured.map_or_else(|| self.data_dir(), PathBuf::from)
+    }
+
     /// Returns the log output so far.
     pub fn log(&self) -> String {
         self.log.lock().expect("the lock is not poisoned").clone()
