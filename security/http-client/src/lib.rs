@@ -9,15 +9,15 @@ mod authorization;
 mod blocking;
 mod client;
 mod error;
+mod http_url;
 mod proxy;
 mod proxy_selection;
 mod socket;
 #[cfg(test)]
 mod tests;
-mod url;
 
 pub use authorization::{Authorization, basic_authorization};
 pub use client::{HttpLimits, HttpRequest, HttpResponse, HttpTls, http_request, http_request_within};
 pub use error::HttpError;
+pub use http_url::{HttpUrl, percent_decoded, percent_encoded};
 pub use proxy::HttpProxy;
-pub use url::{HttpUrl, percent_decoded, percent_encoded};

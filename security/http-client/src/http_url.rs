@@ -1,5 +1,8 @@
 //! Parsing and resolution of http and https URLs.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use url::{Position, Url};
+
 use crate::proxy::HttpProxy;
 
 /// A parsed http or https URL.
@@ -27,31 +30,30 @@ impl HttpUrl {
     pub fn parse(key: &str, url: &str) -> Result<HttpUrl, String> {
         let url = url.trim();
         let invalid = |problem: &str| format!("{key}: {problem}; use https://HOST/PATH");
-        let (scheme, rest) = url.split_once("://").ok_or_else(|| invalid("not a valid URL"))?;
-        let is_tls = scheme.eq_ignore_ascii_case("https");
-        if !is_tls && !scheme.eq_ignore_ascii_case("http") {
-            return Err(invalid("the URL scheme must be https or http"));
-        }
-        let rest = rest.split('#').next().unwrap_or_default();
-        let (authority, target) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        if authority.contains('@') {
-            return Err(invalid("the URL must not contain credentials"));
+        // The parser would accept a URL without the two slashes, and would drop or encode invalid characters.
+        if !url.contains("://") {
+            return Err(invalid("not a valid URL"));
         }
         if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(invalid("the URL contains invalid characters"));
         }
-        let (host, port) = match authority.rsplit_once(':') {
-            Some((host, port)) if !port.ends_with(']') => {
-                (host, port.parse().map_err(|_| invalid("the URL has an invalid port"))?)
-            }
-            _ => (authority, if is_tls { 443 } else { 80 }),
+        let parsed = Url::parse(url).map_err(|error| invalid(&format!("not a valid URL ({error})")))?;
+        HttpUrl::new(&parsed, url).map_err(invalid)
+    }
+
+    fn new(url: &Url, text: &str) -> Result<HttpUrl, &'static str> {
+        let (is_tls, default_port) = match url.scheme() {
+            "https" => (true, 443),
+            "http" => (false, 80),
+            _ => return Err("the URL scheme must be https or http"),
         };
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        if host.is_empty() {
-            return Err(invalid("the URL has no host"));
+        if !url.username().is_empty() || url.password().is_some() {
+            return Err("the URL must not contain credentials");
         }
-        let target = if target.starts_with('/') { target.to_owned() } else { format!("/{target}") };
-        Ok(HttpUrl { is_tls, host, port, target, text: url.to_owned(), proxy: None })
+        let host = url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']).to_owned();
+        let (port, target) =
+            (url.port().unwrap_or(default_port), url[Position::BeforePath..Position::AfterQuery].into());
+        Ok(HttpUrl { is_tls, host, port, target, text: text.to_owned(), proxy: None })
     }
 
     /// Appends `target` to this URL's path.
@@ -67,31 +69,15 @@ impl HttpUrl {
             true => char::from(*byte).to_string(),
             false => format!("%{byte:02X}"),
         };
-        let reference: String = location.iter().take_while(|byte| **byte != b'#').map(encode).collect();
-        let (origin, path) = (self.origin(), self.target.split('?').next().unwrap_or_default());
-        let has_scheme = reference.split(['/', '?']).next().is_some_and(|first| first.contains(':'));
-        let url = match reference.as_bytes() {
-            _ if has_scheme => reference,
-            [] => format!("{origin}{}", self.target),
-            [b'/', b'/', ..] => format!("{}:{reference}", self.scheme()),
-            [b'/', ..] => format!("{origin}{reference}"),
-            [b'?', ..] => format!("{origin}{path}{reference}"),
-            _ => format!("{origin}{}/{reference}", path.rsplit_once('/').map_or("", |(directory, _)| directory)),
-        };
-        let mut next = HttpUrl::parse("Location", &url).ok().filter(|next| next.is_tls || !self.is_tls)?;
-        next.target = without_dot_segments(&next.target);
-        next.text = format!("{}{}", next.origin(), next.target);
-        next.proxy.clone_from(&self.proxy);
-        Some(next)
+        let reference: String = location.iter().map(encode).collect();
+        let url = Url::parse(&format!("{}{}", self.origin(), self.target)).ok()?.join(&reference).ok()?;
+        let next = HttpUrl::new(&url, &url[..Position::AfterQuery]).ok().filter(|next| next.is_tls || !self.is_tls)?;
+        Some(HttpUrl { proxy: self.proxy.clone(), ..next })
     }
 
     /// Scheme, host and port. Credentials are valid for one origin only.
     pub(crate) fn origin(&self) -> String {
-        format!("{}://{}", self.scheme(), self.authority().to_ascii_lowercase())
-    }
-
-    fn scheme(&self) -> &'static str {
-        if self.is_tls { "https" } else { "http" }
+        format!("{}://{}", if self.is_tls { "https" } else { "http" }, self.authority())
     }
 
     /// The host in URL form, with brackets around an IPv6 address.
@@ -107,54 +93,15 @@ impl HttpUrl {
     }
 }
 
-/// Removes the `.` and `..` segments of an absolute path. The query is unchanged.
-fn without_dot_segments(target: &str) -> String {
-    let (path, query) = target.split_at(target.find('?').unwrap_or(target.len()));
-    let mut kept = Vec::new();
-    for segment in path.split('/').skip(1) {
-        match segment {
-            "." => {}
-            ".." => drop(kept.pop()),
-            _ => kept.push(segment),
-        }
-    }
-    if path.ends_with("/.") || path.ends_with("/..") {
-        kept.push("");
-    }
-    format!("/{}{query}", kept.join("/"))
-}
-
 /// Percent-encodes a name for use in a path or a query.
 pub fn percent_encoded(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => text.push(char::from(byte)),
-            _ => text.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    text
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(name, RESERVED).to_string()
 }
 
 /// Decodes the `%XX` escapes of a part of a URL.
 pub fn percent_decoded(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, tail)) = rest.split_first() {
-        let hex = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let hex = hex.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        match hex.and_then(|digits| u8::from_str_radix(digits, 16).ok()).filter(|_| *first == b'%') {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = &tail[2..];
-            }
-            None => {
-                bytes.push(*first);
-                rest = tail;
-            }
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]
