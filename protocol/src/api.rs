@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 
 use crate::ErrorCode;
-use crate::field::{FieldInfo, StructInfo};
+use crate::field::StructInfo;
 use crate::wire::{DecodeError, Decoder, Encoder};
 
 /// A top-level versioned message: a request, a response, or the key or value of an internal record.
@@ -98,11 +98,6 @@ impl ApiInfo {
     }
 }
 
-/// The fields of a struct, for tests.
-pub fn fields(info: &StructInfo) -> Vec<FieldInfo> {
-    (info.fields)()
-}
-
 /// Declares an API: `Name = key, versions a..=b, flexible c..;` followed by its request, response and nested structs.
 ///
 /// A field is `name: Type [since v, until v, nullable v, tag n, tagged v] = default`. Only the name and type are
@@ -146,8 +141,7 @@ macro_rules! message {
         wire_struct! { $(#[$meta])* $name $body }
 
         impl $crate::api::Message for $name {
-            const INFO: &'static $crate::field::StructInfo =
-                &$crate::field::StructInfo { name: stringify!($name), fields: $name::field_infos };
+            const INFO: &'static $crate::field::StructInfo = $name::STRUCT_INFO;
             const FLEXIBLE_FROM: Option<i16> = flexible_from!($($flexible)?);
 
             fn decode(
@@ -244,16 +238,19 @@ macro_rules! wire_struct {
         }
 
         impl $name {
-            fn field_infos() -> Vec<$crate::field::FieldInfo> {
-                let default = <Self as Default>::default();
-                vec![$( $crate::field::FieldInfo::of(stringify!($field), Self::$field, &default.$field) ),*]
-            }
+            const STRUCT_INFO: &'static $crate::field::StructInfo = &$crate::field::StructInfo {
+                name: stringify!($name),
+                fields: &[$( $crate::field::FieldInfo::of::<$type>(stringify!($field), Self::$field) ),*],
+                #[cfg(feature = "arbitrary")]
+                visit_defaults: |visit| {
+                    let _default = <Self as Default>::default();
+                    visit(&[$( &_default.$field ),*]);
+                },
+            };
         }
 
         impl $crate::field::Field for $name {
-            const KIND: $crate::field::Kind = $crate::field::Kind::Struct(
-                &$crate::field::StructInfo { name: stringify!($name), fields: $name::field_infos },
-            );
+            const KIND: $crate::field::Kind = $crate::field::Kind::Struct(Self::STRUCT_INFO);
 
             fn read(
                 decoder: &mut $crate::wire::Decoder,

@@ -1,6 +1,5 @@
 //! The wire encoding of each field type.
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -42,7 +41,23 @@ pub struct StructInfo {
     /// The struct's name.
     pub name: &'static str,
     /// The fields, in wire order.
-    pub fields: fn() -> Vec<FieldInfo>,
+    pub fields: &'static [FieldInfo],
+    /// Visits each field's default value. Only tests have it, because it links the `Debug` code of every message.
+    #[cfg(feature = "arbitrary")]
+    pub(crate) visit_defaults: fn(&mut DefaultsVisitor<'_>),
+}
+
+#[cfg(feature = "arbitrary")]
+type DefaultsVisitor<'a> = dyn FnMut(&[&dyn std::fmt::Debug]) + 'a;
+
+#[cfg(feature = "arbitrary")]
+impl StructInfo {
+    /// The default value of one of this struct's fields, in `Debug` format.
+    pub fn default_of(&self, field: &FieldInfo) -> Option<String> {
+        let (index, mut text) = (self.fields.iter().position(|own| own.name == field.name)?, None);
+        (self.visit_defaults)(&mut |defaults| text = Some(format!("{:?}", defaults[index])));
+        text
+    }
 }
 
 /// The declaration of a field.
@@ -56,14 +71,11 @@ pub struct FieldInfo {
     pub optional: bool,
     /// The field's versions, nullability and tag.
     pub meta: FieldMeta,
-    /// The default value in `Debug` format.
-    pub default: String,
 }
 
 impl FieldInfo {
-    /// Describes a field, taking its type from `default`.
-    pub(crate) fn of<T: Field + Debug>(name: &'static str, meta: FieldMeta, default: &T) -> FieldInfo {
-        FieldInfo { name, kind: T::KIND, optional: T::OPTIONAL, meta, default: format!("{default:?}") }
+    pub(crate) const fn of<T: Field>(name: &'static str, meta: FieldMeta) -> FieldInfo {
+        FieldInfo { name, kind: T::KIND, optional: T::OPTIONAL, meta }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::io::Write;
 
-use protocol::api::{ApiInfo, fields};
+use protocol::api::ApiInfo;
 use protocol::field::Kind;
 use protocol::messages::{ALL, ApiVersionsRequest};
 use protocol::wire::Encoder;
@@ -97,7 +97,7 @@ impl RequestGenerator {
             }
             Kind::Struct(info) => {
                 let version = self.version;
-                fields(info).iter().filter(|field| field.meta.is_plain_in(version)).for_each(|field| {
+                info.fields.iter().filter(|field| field.meta.is_plain_in(version)).for_each(|field| {
                     if field.optional && matches!(field.kind, Kind::Struct(_)) {
                         out.i8(1);
                     }
@@ -138,7 +138,7 @@ fn newest_version_with_topic_names(api: &ApiInfo, newest: i16) -> i16 {
         match kind {
             Kind::Primitive(_) => false,
             Kind::Array(item) => has_topic_id(item, version),
-            Kind::Struct(info) => fields(info).iter().any(|field| {
+            Kind::Struct(info) => info.fields.iter().any(|field| {
                 field.meta.is_plain_in(version) && (field.name == "topic_id" || has_topic_id(&field.kind, version))
             }),
         }

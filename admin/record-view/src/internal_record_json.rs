@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use protocol::Uuid;
-use protocol::api::fields;
 use protocol::field::{FieldInfo, Kind, StructInfo};
 use protocol::internal::{self, ConsumerProtocolAssignment, ConsumerProtocolSubscription, Versioned};
 use protocol::wire::{DecodeError, Decoder};
@@ -45,7 +44,7 @@ struct JsonConverter {
 
 impl JsonConverter {
     fn structure(&mut self, out: &mut String, info: &StructInfo) -> Result<(), DecodeError> {
-        let all = fields(info);
+        let all = info.fields;
         let mut written: Vec<Option<String>> = vec![None; all.len()];
         for (field, slot) in all.iter().zip(&mut written) {
             if field.meta.is_plain_in(self.version) {

@@ -112,14 +112,14 @@ fn filled_messages_differ_from_their_defaults_in_every_field() {
     impl Visitor for Fields {
         fn visit<M: FillMessage>(&mut self, _: RangeInclusive<i16>) {
             let filled: Vec<M> = (1..=40).map(|seed| M::filled(&mut Source::new(seed))).collect();
-            for field in protocol::api::fields(M::INFO) {
+            for field in M::INFO.fields {
+                let default = M::INFO.default_of(field).unwrap();
                 let name = field.name.trim_start_matches("r#");
                 let shown: Vec<String> = filled.iter().map(|message| format!("{message:?}")).collect();
                 assert!(
-                    shown.iter().any(|text| !text.contains(&format!("{name}: {}", field.default))),
-                    "{}.{name} is always {}",
-                    M::INFO.name,
-                    field.default
+                    shown.iter().any(|text| !text.contains(&format!("{name}: {default}"))),
+                    "{}.{name} is always {default}",
+                    M::INFO.name
                 );
                 let nulls = shown.iter().filter(|text| text.contains(&format!("{name}: None"))).count();
                 assert!(!field.optional || nulls > 0, "{}.{name} is never null", M::INFO.name);

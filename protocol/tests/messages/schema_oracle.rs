@@ -175,7 +175,7 @@ fn compare_struct(
     context: &str,
     differences: &mut Vec<String>,
 ) {
-    let ours = (ours.fields)();
+    let (info, ours) = (ours, ours.fields);
     let plain: Vec<_> = ours.iter().filter(|field| field.meta.is_plain_in(version)).collect();
     let kafka_plain: Vec<_> = kafka.iter().filter(|field| field.is_plain_in(version)).collect();
     let names: Vec<_> = plain.iter().map(|field| name(field)).collect();
@@ -198,7 +198,8 @@ fn compare_struct(
     }
     pairs.extend(kafka_tagged.into_iter().map(|(tag, kafka)| (tagged[&tag], kafka)));
     for (ours, kafka) in pairs {
-        compare_field(ours, kafka, version, &format!("{context}.{}", ours.name), differences);
+        let context = format!("{context}.{}", ours.name);
+        compare_field(ours, &info.default_of(ours).unwrap(), kafka, version, &context, differences);
     }
 }
 
@@ -206,7 +207,14 @@ fn name(field: &FieldInfo) -> String {
     field.name.trim_start_matches("r#").to_owned()
 }
 
-fn compare_field(ours: &FieldInfo, kafka: &SchemaField, version: i16, context: &str, differences: &mut Vec<String>) {
+fn compare_field(
+    ours: &FieldInfo,
+    our_default: &str,
+    kafka: &SchemaField,
+    version: i16,
+    context: &str,
+    differences: &mut Vec<String>,
+) {
     if name(ours) != snake_case(&kafka.name) {
         differences.push(format!("{context}: tagged, in Kafka {}", kafka.name));
     }
@@ -215,8 +223,8 @@ fn compare_field(ours: &FieldInfo, kafka: &SchemaField, version: i16, context: &
         differences.push(format!("{context}: null allowed {nullable}, not so in Kafka"));
     }
     let default = kafka.default_in_rust(ours.optional);
-    if default.as_ref().is_some_and(|default| *default != ours.default && !(default == "0" && ours.default == "NONE")) {
-        differences.push(format!("{context}: default {}, in Kafka {default:?}", ours.default));
+    if default.as_ref().is_some_and(|default| default != our_default && !(default == "0" && our_default == "NONE")) {
+        differences.push(format!("{context}: default {our_default}, in Kafka {default:?}"));
     }
     compare_kind(&ours.kind, &kafka.kind, version, context, differences);
 }

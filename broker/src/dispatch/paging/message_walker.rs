@@ -66,7 +66,7 @@ impl Shape {
                 Shape::List { item: Box::new(Shape::from_kind(item, version, paged)), is_paged: !paged.is_empty() }
             }
             Kind::Struct(info) => {
-                let fields = (info.fields)().into_iter().filter(|field| field.meta.is_plain_in(version)).map(|field| {
+                let fields = info.fields.iter().filter(|field| field.meta.is_plain_in(version)).map(|field| {
                     let paged = if paged.contains(&field.name) { paged } else { &[] };
                     match Shape::from_kind(&field.kind, version, paged) {
                         Shape::Fixed(2) if field.name == "error_code" => Shape::ErrorCode,
