@@ -2,6 +2,7 @@
 
 mod claim_confirmation;
 mod first_member;
+mod future_member;
 mod join;
 mod log_dirs;
 mod member_marker;

@@ -13,7 +13,7 @@ use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
 use crate::state_machine::StateMachine;
 use crate::wal::WalStore;
-use crate::{dir_listing, format_version, release_marker, runtime};
+use crate::{dir_listing, format_repair, format_version, release_marker, runtime};
 
 pub(crate) const LOCK_FILE: &str = ".lock";
 
@@ -139,7 +139,7 @@ fn repair_identity(config: &QuorumConfig) -> Result<(), RaftError> {
     if meta.node_id != config.node_id || config.cluster_id.as_ref().is_some_and(|id| *id != meta.cluster_id) {
         return Ok(());
     }
-    if let Some(version) = format_version::version_before_damage(disk, dir)? {
+    if let Some(version) = format_repair::version_before_damage(disk, dir)? {
         let _locks = (lock(disk, dir)?, lock(disk, &dir.join(METADATA_DIR))?);
         storage::format_version::restore(disk, dir, version).map_err(RaftError::io("write to", dir))?;
     }

@@ -5,13 +5,11 @@ use std::io;
 use std::path::Path;
 
 use state::cluster::MetadataVersion;
-use storage::format_version::{self, FILE_NAME, NEWEST, is_flipped, parse};
+use storage::format_version::{self, FILE_NAME, NEWEST, parse};
 pub(crate) use storage::format_version::{V1, V2};
 use storage::{Disk, file_io};
 
-use crate::config::METADATA_DIR;
 use crate::error::RaftError;
-use crate::replayed_metadata::ReplayedMetadata;
 
 /// Returns the directory's format version, or `None` if there is no `ottla-format` file.
 ///
@@ -33,27 +31,6 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
         ),
     };
     Err(RaftError::Mismatch { path, reason })
-}
-
-/// If `ottla-format` is damaged, returns the version to rewrite it with. The caller must know from `node.state` that
-/// this release can read the directory. The version is raised further once the metadata has been loaded.
-///
-/// A flipped bit can also turn the version into that of a newer release. The replicated metadata tells the two apart,
-/// because the format follows the metadata version. Only a member of a cluster relies on that: if it is wrong, the other
-/// members reject its release, and have replicas of its partitions.
-pub(crate) fn version_before_damage(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftError> {
-    let path = dir.join(FILE_NAME);
-    let Some(content) = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
-    let found = match parse(&content) {
-        None | Some(0) => return Ok(Some(V2)),
-        Some(1..=NEWEST) => return Ok(None),
-        Some(found) => found,
-    };
-    let metadata = ReplayedMetadata::read(disk, &dir.join(METADATA_DIR))?;
-    let version = metadata.image.metadata_version();
-    let is_known = metadata.unreadable_entries == 0 && version <= MetadataVersion::LATEST;
-    let is_member = metadata.membership.nodes().count() > 1;
-    Ok(Some(required_for(version)).filter(|expected| is_known && is_member && is_flipped(found, *expected)))
 }
 
 /// Durably raises `ottla-format` to at least `version`. The caller must have synced the directory since it was opened.
@@ -93,6 +70,7 @@ mod tests {
     use storage::OsDisk;
 
     use super::*;
+    use crate::config::METADATA_DIR;
 
     #[test]
     fn format_follows_the_metadata_version_and_is_never_lowered() {

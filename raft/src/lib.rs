@@ -24,6 +24,7 @@ mod dir_listing;
 mod disk_frame;
 mod error;
 mod failure_detector;
+mod format_repair;
 mod format_version;
 mod handles;
 mod initial_quorum;

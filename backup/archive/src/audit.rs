@@ -8,8 +8,8 @@ use state::cluster::PartitionId;
 
 use crate::block::end_position;
 use crate::error::ArchiveError;
+use crate::extent::Extent;
 use crate::keys::PointKey;
-use crate::manifest::Extent;
 use crate::point::PartitionPoint;
 use crate::reader::ExtentCursor;
 use crate::store::Archive;

@@ -11,8 +11,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use state::cluster::BlockRef;
 
-use crate::encryption::{Encryptor, KeyId, KeyRing};
+use crate::encryption::{Encryptor, KeyRing};
 use crate::error::ArchiveError;
+use crate::key_id::KeyId;
 
 const MAGIC: u32 = u32::from_be_bytes(*b"OTLB");
 const PLAINTEXT_VERSION: u16 = 1;

@@ -4,7 +4,6 @@
 //! derives a cipher key from the salt, which is random for each object. The nonce is the block's position, and the
 //! object's key is authenticated too, so a block is valid only where it was written.
 
-use std::fmt;
 use std::io::Read;
 
 use base64::Engine;
@@ -13,9 +12,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce};
 use ring::hkdf::{HKDF_SHA256, Prk, Salt};
 use ring::rand::{SecureRandom, SystemRandom};
-use serde::{Deserialize, Serialize};
 
 use crate::error::ArchiveError;
+use crate::key_id::KeyId;
 
 const SECRET_MIN_BYTES: usize = 32;
 const FILE_MAX_BYTES: u64 = 64 << 10;
@@ -23,16 +22,6 @@ const SALT_BYTES: usize = 16;
 const PREFIX_BYTES: usize = size_of::<u32>() + SALT_BYTES;
 /// As the first line of a key file, lets all nodes learn a key before any of them writes with it.
 const NO_KEY: &str = "none";
-
-/// Identifies a key without revealing it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct KeyId(u32);
-
-impl fmt::Display for KeyId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:08x}", self.0)
-    }
-}
 
 /// The keys of a backup. The default has none.
 #[derive(Default)]

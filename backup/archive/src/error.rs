@@ -2,7 +2,7 @@
 
 use bucket::BucketError;
 
-use crate::encryption::KeyId;
+use crate::key_id::KeyId;
 
 /// A failure, with its remedy where there is one.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -12,6 +12,9 @@ mod catalog;
 mod deletion;
 mod encryption;
 mod error;
+mod extent;
+mod generation;
+mod key_id;
 mod keys;
 mod manifest;
 mod point;
@@ -27,13 +30,16 @@ mod windows;
 
 pub use audit::Damage;
 pub use block::{Document, ObjectWriter};
-pub use catalog::{Catalog, Generation, Origin};
-pub use encryption::{KeyId, KeyRing};
+pub use catalog::Catalog;
+pub use encryption::KeyRing;
 pub use error::ArchiveError;
+pub use extent::Extent;
+pub use generation::{Generation, Origin};
+pub use key_id::KeyId;
 pub use keys::{
     PointKey, SliceKey, continued_generation_name, generation_name, generation_time_ms, is_continuation, shared_key,
 };
-pub use manifest::{Extent, Manifest};
+pub use manifest::Manifest;
 pub use point::{Coverage, PartitionPoint, RestorePoint};
 pub use reader::{BlockStream, ExtentCursor};
 pub use record_block::{AbortedTransaction, NewBlock, RecordBlock};

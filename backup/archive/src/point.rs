@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use state::cluster::{BlockRef, PartitionBackup, PartitionId, PointTimes};
 
-use crate::catalog::{Generation, Origin};
-use crate::manifest::Extent;
+use crate::extent::Extent;
+use crate::generation::{Generation, Origin};
 
 /// A consistent state of the whole cluster. It refers to its large parts, which an idle cluster does not write again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use state::cluster::PartitionBackup;
 use tokio::task::JoinHandle;
 
 use crate::error::ArchiveError;
-use crate::manifest::Extent;
+use crate::extent::Extent;
 use crate::point::PartitionPoint;
 use crate::record_block::RecordBlock;
 use crate::store::Archive;

@@ -11,7 +11,7 @@ use protocol::records::batches;
 
 use crate::block::ObjectWriter;
 use crate::error::ArchiveError;
-use crate::manifest::Extent;
+use crate::extent::Extent;
 
 /// An aborted transaction that overlaps a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::Uuid;
 use state::cluster::{PartitionBackup, PartitionId};
 
-use crate::catalog::{Catalog, Generation};
+use crate::catalog::Catalog;
 use crate::error::ArchiveError;
+use crate::generation::Generation;
 use crate::keys::{PointKey, SliceKey, generation_time_ms};
 use crate::store::Archive;
 

@@ -11,8 +11,9 @@ use state::cluster::BlockRef;
 
 use crate::block::{HEADER_BYTES, end_position, parse_header};
 use crate::error::ArchiveError;
+use crate::extent::Extent;
 use crate::keys::SliceKey;
-use crate::manifest::{Extent, Manifest};
+use crate::manifest::Manifest;
 use crate::store::Archive;
 
 /// How many earlier objects are tried.

@@ -1,8 +1,9 @@
 //! Chooses the restore point for a time. Where history has branched it refuses, because a wrong guess would silently
 //! restore the wrong data.
 
-use crate::catalog::{Catalog, Generation};
+use crate::catalog::Catalog;
 use crate::error::ArchiveError;
+use crate::generation::Generation;
 use crate::keys::{PointKey, generation_time_ms};
 use crate::time::{LATEST, format_time};
 

@@ -12,10 +12,12 @@ use serde::de::DeserializeOwned;
 use state::cluster::{BlockRef, Record};
 
 use crate::block::{self, Document, ObjectWriter};
-use crate::encryption::{KeyId, KeyRing};
+use crate::encryption::KeyRing;
 use crate::error::ArchiveError;
+use crate::extent::Extent;
+use crate::key_id::KeyId;
 use crate::keys::PointKey;
-use crate::manifest::{Extent, Manifest};
+use crate::manifest::Manifest;
 use crate::point::{PartitionPoint, RestorePoint};
 use crate::record_block::RecordBlock;
 use crate::windows::Windows;
@@ -184,7 +186,7 @@ impl Archive {
     async fn payload(&self, block: &BlockRef) -> Result<Bytes, ArchiveError> {
         let range = block.position..block::end_position(block);
         let bytes = match &self.windows {
-            Some(windows) => windows.get(self, &block.key, range).await?,
+            Some(windows) => windows.get(&block.key, range, |range| self.get(&block.key, range)).await?,
             None => self.get(&block.key, range).await?,
         };
         self.open(block, bytes)

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use tokio::sync::OnceCell;
 
 use crate::error::ArchiveError;
-use crate::store::Archive;
 
 /// The tails of a restore point come from the objects of many earlier points, each of which needs a window.
 const WINDOWS_MAX: usize = 128;
@@ -29,15 +28,20 @@ impl Windows {
         Windows { window_bytes: (memory_bytes / WINDOWS_MAX).max(1) as u64, recent: Mutex::default() }
     }
 
-    pub(crate) async fn get(&self, archive: &Archive, key: &str, range: Range<u64>) -> Result<Bytes, ArchiveError> {
+    /// Returns a range of the object `key`. `download` gets a range of it from the bucket.
+    pub(crate) async fn get<F: Future<Output = Result<Bytes, ArchiveError>>>(
+        &self,
+        key: &str,
+        range: Range<u64>,
+        download: impl Fn(Range<u64>) -> F,
+    ) -> Result<Bytes, ArchiveError> {
         if !key.starts_with("shared/") || range.end - range.start >= self.window_bytes {
-            return archive.get(key, range).await;
+            return download(range).await;
         }
         let mut content = Vec::new();
         for index in range.start / self.window_bytes..range.end.div_ceil(self.window_bytes) {
             let (window, start) = (self.window(key, index), index * self.window_bytes);
-            let bytes =
-                window.get_or_try_init(|| archive.get(key, start..start.saturating_add(self.window_bytes))).await?;
+            let bytes = window.get_or_try_init(|| download(start..start.saturating_add(self.window_bytes))).await?;
             let within = |position: u64| (position.saturating_sub(start) as usize).min(bytes.len());
             content.extend_from_slice(&bytes[within(range.start)..within(range.end)]);
         }

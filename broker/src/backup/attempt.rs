@@ -16,8 +16,9 @@ use tracing::debug;
 
 use super::error::BackupError;
 use super::participant::is_incomplete_copy;
+use super::peers::active_brokers;
 use super::point_writer::{Collected, LastPoint};
-use super::service::{Backup, active_brokers};
+use super::service::Backup;
 use super::step::{Request, Response, Stage, Step};
 use crate::clock::wall_ms;
 use crate::cluster::new_id;

@@ -7,7 +7,8 @@ use tracing::{debug, info};
 
 use super::error::BackupError;
 use super::generation::topic_in_tiered_storage;
-use super::service::{Backup, active_brokers};
+use super::peers::active_brokers;
+use super::service::Backup;
 use super::step::Request;
 use crate::remote::Activity;
 

@@ -3,6 +3,7 @@
 //! A broker with another bucket, a copy of the right one, or another key would commit slices that no other can read, and
 //! the replicas would then evict those records. One without a key would upload plaintext.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -14,16 +15,17 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::error::BackupError;
-use super::service::{active_brokers, send_to_peer};
-use super::slices::Uploader;
+use super::peers::{active_brokers, send_to_peer};
 use super::step::{Request, Response};
-use crate::cluster::new_id;
+use crate::cluster::{Cluster, new_id};
+use crate::remote::RemoteStorage;
 
 /// How long a refusal stands before the bucket is checked again.
 const REFUSAL_DURATION: Duration = Duration::from_secs(5);
 
-#[derive(Default)]
 pub(super) struct BucketCheck {
+    cluster: Arc<Cluster>,
+    remote: Arc<RemoteStorage>,
     verdict: Mutex<Verdict>,
     /// Set when another broker's object is missing here, which makes this broker check again too.
     is_disputed: AtomicBool,
@@ -35,15 +37,20 @@ struct Verdict {
     refusal: Option<(String, Instant)>,
 }
 
-impl Uploader {
+impl BucketCheck {
+    pub(super) fn new(cluster: &Arc<Cluster>, remote: &Arc<RemoteStorage>) -> BucketCheck {
+        let (cluster, remote) = (Arc::clone(cluster), Arc::clone(remote));
+        BucketCheck { cluster, remote, verdict: Mutex::default(), is_disputed: AtomicBool::new(false) }
+    }
+
     /// Returns the cluster's generation, once this broker may write to it.
     pub(super) async fn generation(&self) -> Result<String, BackupError> {
         let image = self.cluster.image();
         let state = image.backup().ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
-        let (generation, mut verdict) = (state.generation.clone(), self.bucket_check.verdict.lock().await);
+        let (generation, mut verdict) = (state.generation.clone(), self.verdict.lock().await);
         let is_stale = match &verdict.refusal {
             Some((_, at)) => at.elapsed() > REFUSAL_DURATION,
-            None => self.bucket_check.is_disputed.swap(false, Ordering::AcqRel),
+            None => self.is_disputed.swap(false, Ordering::AcqRel),
         };
         if verdict.generation != generation || is_stale {
             *verdict = Verdict::default();
@@ -71,7 +78,7 @@ impl Uploader {
         match self.remote.archive.bucket().get(key, 0..1).await {
             Ok(_) => Ok(true),
             Err(error) if error.kind == ErrorKind::NotFound => {
-                self.bucket_check.is_disputed.store(true, Ordering::Release);
+                self.is_disputed.store(true, Ordering::Release);
                 Ok(false)
             }
             Err(error) => Err(BackupError::Interrupted(error.to_string())),

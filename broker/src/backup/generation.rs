@@ -53,7 +53,7 @@ impl Backup {
         self.cluster.refresh_metadata().await?;
         let image = self.cluster.image();
         let Some(current) = image.backup().filter(is_shared) else { return Ok(None) };
-        self.uploader.generation().await?;
+        self.uploader.bucket_check.generation().await?;
         warn!(
             generation = current.generation,
             "the backup has restore points that this cluster did not write: its data directories were rolled back or \

@@ -12,6 +12,7 @@ mod error;
 mod generation;
 mod log_reader;
 mod participant;
+mod peers;
 mod point_writer;
 mod points;
 mod restore;

@@ -47,7 +47,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
         let is_stuck = interrupted_at.is_some_and(|at| at.elapsed() > FAILOVER_TIME_MAX);
         let taken = async {
             backup.ensure_generation(is_confirmed).await?;
-            let generation = backup.uploader.generation().await?;
+            let generation = backup.uploader.bucket_check.generation().await?;
             if !is_confirmed {
                 backup.copy_from_source().await?;
             }

@@ -1,20 +1,19 @@
-//! The state that the backup's tasks share, and the requests between brokers.
+//! The state that the backup's tasks share, and the handling of other brokers' requests.
 
 use std::sync::Arc;
 
 use archive::PointKey;
 use bytes::Bytes;
 use protocol::ErrorCode;
-use protocol::messages::backup_step::BackupStepRequest;
-use state::cluster::Image;
 use tokio::sync::{Mutex, watch};
 
 use super::error::BackupError;
 use super::participant::Participant;
+use super::peers::{active_brokers, send_to_peer};
 use super::slices::Uploader;
 use super::step::{Request, Response};
 use crate::clock::wall_ms;
-use crate::cluster::{Cluster, LatencyClass};
+use crate::cluster::Cluster;
 use crate::coordinator::TransactionCoordinators;
 use crate::remote::RemoteStorage;
 
@@ -28,30 +27,6 @@ pub(crate) struct Backup {
     pub(super) requested_after_ms: watch::Sender<i64>,
     /// The newest restore point that this broker has audited. The lock serializes the audits.
     pub(super) audited: Mutex<Option<PointKey>>,
-}
-
-/// The brokers that may lead partitions, by ascending ID. The first takes the restore points.
-pub(super) fn active_brokers(image: &Image) -> Vec<i32> {
-    image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).collect()
-}
-
-pub(super) async fn send_to_peer(
-    cluster: &Cluster,
-    broker_id: i32,
-    request: &Request,
-) -> Result<Response, BackupError> {
-    let class = if matches!(request, Request::Status { .. }) { LatencyClass::Immediate } else { LatencyClass::Backup };
-    let request = BackupStepRequest { step: serde_json::to_vec(request).unwrap_or_default().into() };
-    let response = cluster.send_to_peer(broker_id, class, &request, |image| image.is_alive(broker_id)).await;
-    let response =
-        response.map_err(|error| BackupError::Interrupted(format!("broker {broker_id} did not respond: {error}")))?;
-    let failed = |reason| Err(BackupError::Failed(format!("broker {broker_id} {reason}")));
-    match response.error_code {
-        ErrorCode::NONE => serde_json::from_slice(&response.result)
-            .unwrap_or_else(|error| failed(format!("sent an invalid response: {error}"))),
-        ErrorCode::INVALID_CONFIG => failed("has no ottla.bucket; set it on all nodes".to_owned()),
-        code => failed(format!("rejected the request: {code}")),
-    }
 }
 
 impl Backup {
@@ -110,7 +85,7 @@ impl Backup {
                 Ok(Response::Status(self.own_status()))
             }
             Request::FindObject { generation, key } => {
-                self.uploader.find_object(generation, key).await.map(Response::Found)
+                self.uploader.bucket_check.find_object(generation, key).await.map(Response::Found)
             }
             Request::CheckTiers { partitions, reads_records } => {
                 self.request_tier_checks(partitions.as_deref(), *reads_records);

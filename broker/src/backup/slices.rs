@@ -106,7 +106,7 @@ impl Uploader {
             slice_bytes,
             slots: Arc::new(Semaphore::new(budget_bytes / slice_bytes)),
             locks: Mutex::default(),
-            bucket_check: BucketCheck::default(),
+            bucket_check: BucketCheck::new(cluster, remote),
             full_checks: Mutex::default(),
         }
     }
@@ -175,7 +175,7 @@ impl Uploader {
     }
 
     async fn basis(&self, partition: &Arc<Partition>) -> Result<Basis, BackupError> {
-        let generation = self.generation().await?;
+        let generation = self.bucket_check.generation().await?;
         let (image, (topic_id, index), leader_epoch) =
             (self.cluster.image(), partition.key(), partition.leader_epoch());
         let state = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
@@ -239,7 +239,7 @@ impl Uploader {
             uploaded??;
         }
         let (Some(manifest), Some(block)) = (manifest, &backup.manifest) else { return Ok(false) };
-        self.confirm_directory(&basis.generation).await?;
+        self.bucket_check.confirm_directory(&basis.generation).await?;
         self.remote.archive.cache_manifest(block, Arc::new(manifest));
         Ok(true)
     }

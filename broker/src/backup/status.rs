@@ -9,8 +9,9 @@ use protocol::messages::backup::{BackupProblem, BackupResponse};
 use tokio::time::timeout;
 
 use super::generation::topic_in_tiered_storage;
+use super::peers::active_brokers;
 use super::restore::HOLD_KEY;
-use super::service::{Backup, active_brokers};
+use super::service::Backup;
 use super::step::{BrokerStatus, Request, Response};
 use crate::clock::wall_ms;
 use crate::cluster::Cluster;

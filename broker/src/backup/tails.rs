@@ -105,7 +105,7 @@ impl Tails {
         point_number: u64,
         may_be_partial: bool,
     ) -> Result<Vec<PartitionPoint>, BackupError> {
-        let generation = uploader.generation().await?;
+        let generation = uploader.bucket_check.generation().await?;
         let invalidations = invalidations(&uploader.cluster.image());
         if self.generation != generation || self.invalidations != invalidations {
             *self = Tails { generation, invalidations, partitions: HashMap::new() };
@@ -319,6 +319,6 @@ impl TailWriter<'_> {
         self.object_sizes.insert(object.key().to_owned(), object.size_bytes() as u64);
         self.uploader.remote.upload_limit.acquire(object.size_bytes()).await;
         self.uploader.remote.archive.put(object).await?;
-        self.uploader.confirm_directory(self.generation).await
+        self.uploader.bucket_check.confirm_directory(self.generation).await
     }
 }

@@ -117,7 +117,7 @@ async fn find_damage(
     let offsets = check.next_offset.max(log.log_start_offset())..tier.end_offset.min(log.log_end_offset());
     if !offsets.is_empty() {
         // With a wrong bucket or key, every object would look lost.
-        uploader.generation().await?;
+        uploader.bucket_check.generation().await?;
     }
     let blocks_max = SLICES_PER_COMMIT * uploader.slice_bytes / BLOCK_BYTES;
     let (mut cursor, mut damaged, mut intact) = (ExtentCursor::new(archive, tier, &offsets), Vec::new(), None);
@@ -148,7 +148,8 @@ async fn repair(
     tier: &PartitionBackup,
     damaged: Extent,
 ) -> Result<i64, BackupError> {
-    let (generation, mut offsets, mut extents) = (uploader.generation().await?, damaged.offsets, Vec::<Extent>::new());
+    let (generation, mut offsets, mut extents) =
+        (uploader.bucket_check.generation().await?, damaged.offsets, Vec::<Extent>::new());
     let (_, point_number) = position_in_isr(uploader, partition, &offsets)?;
     let mut key = SliceKey {
         generation: &generation,
@@ -223,7 +224,7 @@ async fn commit(
     uploader.put_manifest(&key, &manifest).await?;
     let backup =
         PartitionBackup { manifest: Some(uploader.put_manifest(&key, &manifest).await?), ..(*current).clone() };
-    uploader.confirm_directory(slice.generation).await?;
+    uploader.bucket_check.confirm_directory(slice.generation).await?;
     let commit = BackupCommit {
         partition: partition.id(),
         leader_epoch,

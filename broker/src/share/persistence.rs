@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinators::share::{ShareOperation, SharePartition, StoredState};
+use coordinators::share::{ShareOperation, SharePartition, SharePartitionKey, StoredState};
 use protocol::ErrorCode;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -13,7 +13,7 @@ use tracing::{info, warn};
 use super::dead_letters;
 use super::leader::ShareLeader;
 use super::log_offsets::local_offset;
-use super::registry::SharePartitions;
+use super::registry::{SharePartitionLease, SharePartitions};
 use super::unsaved_start::{self, NOT_ASSIGNED};
 use crate::clock::sleep_until_some;
 use crate::config::OffsetReset;
@@ -21,8 +21,26 @@ use crate::mutex::lock;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
+impl SharePartitions {
+    /// Returns a lease on a share partition, and starts to load it if necessary. `None` if there is no memory for it.
+    ///
+    /// # Errors
+    /// The error code for a partition that this broker does not lead.
+    pub(super) fn lease(self: &Arc<Self>, key: SharePartitionKey) -> Result<Option<SharePartitionLease>, ErrorCode> {
+        self.lease_or_add(key, |leader| drop(tokio::spawn(run(Arc::clone(self), leader))))
+    }
+
+    /// Loads a share partition for as long as it has dead-letter records to write.
+    ///
+    /// # Errors
+    /// The error code for a partition that this broker does not lead.
+    pub(crate) fn resume(self: &Arc<Self>, key: SharePartitionKey) -> Result<(), ErrorCode> {
+        self.lease(key).map(drop)
+    }
+}
+
 /// Runs until the share partition is unused, or this broker may no longer change it.
-pub(super) async fn run(registry: Arc<SharePartitions>, leader: Arc<ShareLeader>) {
+async fn run(registry: Arc<SharePartitions>, leader: Arc<ShareLeader>) {
     if let Some(state_epoch) = load(&registry, &leader).await {
         tokio::select! {
             () = maintain(&registry, &leader, state_epoch) => {}

@@ -18,7 +18,6 @@ use state::cluster::ApiError;
 
 use super::dead_letters::{DeadLetterCounts, DeadLetterQueues};
 use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader, base_bytes};
-use super::persistence;
 use super::queue_status::QueueMonitor;
 use crate::cluster::Cluster;
 use crate::config::ShareGroupSettings;
@@ -113,11 +112,16 @@ impl SharePartitions {
         ShareGroupSettings::of(&self.cluster.config().share, &self.cluster.image(), group_id)
     }
 
-    /// Returns a lease on a share partition, and starts to load it if necessary. `None` if there is no memory for it.
+    /// Returns a lease on a share partition. One that is not loaded is added, and passed to `start_loading`. `None` if there
+    /// is no memory for it.
     ///
     /// # Errors
     /// The error code for a partition that this broker does not lead.
-    pub(super) fn lease(self: &Arc<Self>, key: SharePartitionKey) -> Result<Option<SharePartitionLease>, ErrorCode> {
+    pub(super) fn lease_or_add(
+        &self,
+        key: SharePartitionKey,
+        start_loading: impl FnOnce(Arc<ShareLeader>),
+    ) -> Result<Option<SharePartitionLease>, ErrorCode> {
         let partitions = self.cluster.partitions();
         let partition = partitions.leader_by_id(key.topic_id, key.partition)?;
         let mut loaded = lock(&self.loaded);
@@ -134,7 +138,7 @@ impl SharePartitions {
         if let Some(outdated) = loaded.insert(key, Arc::clone(&leader)) {
             outdated.close();
         }
-        tokio::spawn(persistence::run(Arc::clone(self), leader));
+        start_loading(leader);
         Ok(Some(lease))
     }
 
@@ -148,14 +152,6 @@ impl SharePartitions {
         let budget = &self.cluster.memory().state;
         lock(&self.loaded).len() * SHARE_PARTITION_BYTES > budget.limit_bytes() / 8
             || budget.headroom(StateKind::Groups).new_bytes < SHARE_PARTITION_BYTES
-    }
-
-    /// Loads a share partition for as long as it has dead-letter records to write.
-    ///
-    /// # Errors
-    /// The error code for a partition that this broker does not lead.
-    pub(crate) fn resume(self: &Arc<Self>, key: SharePartitionKey) -> Result<(), ErrorCode> {
-        self.lease(key).map(drop)
     }
 
     /// Applies a member's acknowledgements for one partition, all or none.

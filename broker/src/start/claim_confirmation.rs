@@ -3,7 +3,7 @@
 
 use tracing::debug;
 
-use super::first_member::{member_config, with_own_list};
+use super::future_member::{member_config, with_own_list};
 use super::ports::outbound_only;
 use super::{BrokerError, prepare_certificates};
 use crate::cluster::{Cluster, UnconfirmedClaim};

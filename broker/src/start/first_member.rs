@@ -4,19 +4,19 @@
 //! in its data directory and restarts, because a member needs components that a standalone node does not run.
 
 use std::future::pending;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
-use raft::{KafkaHandler, MultiNodeConfig, PeerAuthn};
+use raft::{KafkaHandler, MultiNodeConfig};
 use tracing::{error, info};
 
 use super::claim_confirmation::confirm_claims;
+use super::future_member::{member_config, with_own_list};
 use super::ports::bind_controllers;
-use super::standalone_or_cluster::{blocking, identify_local_node, resolve};
+use super::standalone_or_cluster::blocking;
 use super::{BrokerError, member_marker, prepare_certificates};
 use crate::cluster::{Cluster, JoinRequest};
-use crate::config::{BrokerConfig, ConfigSource, Membership, member_address};
+use crate::config::{BrokerConfig, ConfigSource};
 
 /// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
 /// cluster member. A node whose controller list names only itself (`is_listed`) listens from the start. Any other node
@@ -70,38 +70,6 @@ async fn admit_joiner(cluster: &Cluster, is_listed: bool, serve_kafka: impl Fn(A
     match contacted {
         Ok(()) => record_join(&config, Some(advertised).filter(|_| !is_listed)).await,
         Err(error) => keep_serving(&error.into()).await,
-    }
-}
-
-/// Returns the settings with a controller list that names only this node.
-pub(super) async fn with_own_list(
-    source: &ConfigSource,
-    is_listed: bool,
-    host: String,
-    local_ip: IpAddr,
-) -> Result<ConfigSource, BrokerError> {
-    let source = source.clone();
-    if is_listed {
-        return Ok(source);
-    }
-    let config = resolve(&source)?;
-    let address = member_address(&blocking(move || config.first_member_address(&host, local_ip)).await??);
-    blocking(move || source.with_own_address(&address)).await?.map_err(BrokerError::Config)
-}
-
-/// Returns the configuration that this node would have as a cluster member.
-///
-/// # Errors
-/// If any host could then pose as a node, although clients have to authenticate.
-pub(super) async fn member_config(source: ConfigSource) -> Result<(BrokerConfig, Arc<Membership>), BrokerError> {
-    let config = resolve(&identify_local_node(source.into_member()).await?)?;
-    match config.membership.clone().filter(|_| config.peer_check() != PeerAuthn::Address) {
-        Some(membership) => Ok((config, membership)),
-        None => Err(BrokerError::Config(
-            "clients must authenticate and nodes would not, so the controller listener stays closed; set \
-             ottla.cluster.secret to the same value on every node"
-                .to_owned(),
-        )),
     }
 }
 

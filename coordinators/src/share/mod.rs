@@ -8,8 +8,9 @@ mod delivery_state;
 mod partition;
 mod ranges;
 mod record;
+mod stored_state;
 
-pub use coordinator::{ShareCoordinator, ShareOperation, SharePartitionKey, ShareRequest, ShareResponse, StoredState};
+pub use coordinator::{ShareCoordinator, ShareOperation, ShareRequest, ShareResponse};
 pub use delivery_state::DeliveryState;
 pub use partition::{
     AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, DeadLetters, DeliveryLimits, LogBatch,
@@ -17,3 +18,4 @@ pub use partition::{
 };
 pub use ranges::{DeadLetterCause, DeliverySummary};
 pub use record::ShareStateRecord;
+pub use stored_state::{SharePartitionKey, StoredState};

@@ -6,8 +6,8 @@
 use bytes::Bytes;
 use protocol::internal::{self, ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, Versioned};
 
-use super::coordinator::{SharePartitionKey, StoredState};
 use super::delivery_state::DeliveryState;
+use super::stored_state::{SharePartitionKey, StoredState};
 
 const SNAPSHOT_KEY: i16 = 0;
 const UPDATE_KEY: i16 = 1;

@@ -15,7 +15,7 @@ use super::consumer::{
     Assignment, ClassicMember, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment,
     MemberState, OwnedPartitions, ResolvedPattern,
 };
-use super::format::{UnknownRecord, read};
+use super::versioned::{UnknownRecord, read};
 
 const EPOCH_KEY: i16 = 3;
 const MEMBER_KEY: i16 = 5;

@@ -1,11 +1,12 @@
 //! Encodes and decodes `__consumer_offsets` records. Writes the versions that Kafka writes and reads all earlier ones.
 
 use bytes::Bytes;
-use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue, Versioned};
+use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
 use super::consumer::ConsumerRecord;
 use super::share::{SHARE_KEYS, ShareRecord};
 use super::streams::{STREAMS_KEYS, StreamsRecord};
+use super::versioned::{UnknownRecord, read};
 use super::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
 
 const OFFSET_KEY_VERSION: i16 = 1;
@@ -15,10 +16,6 @@ const OFFSET_VALUE_VERSION: i16 = 4;
 const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 const GROUP_VALUE_VERSION: i16 = 3;
-
-/// The error for a `__consumer_offsets` record that this release of Ottla cannot decode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UnknownRecord;
 
 impl GroupRecord {
     /// Returns the encoded key and value; the value is `None` for a tombstone. Returns `None` for a transaction marker,
@@ -79,22 +76,6 @@ impl GroupRecord {
             }
         }
     }
-}
-
-pub(super) fn read<V: Versioned>(bytes: &[u8]) -> Result<V, UnknownRecord> {
-    internal::decode(Bytes::copy_from_slice(bytes)).map_err(|_| UnknownRecord)
-}
-
-/// Encodes a record of a share group or streams group, whose key and value each have only one version.
-pub(super) fn encode<K: Versioned, V: Versioned>(key: &K, value: Option<V>) -> (Bytes, Option<Bytes>) {
-    (internal::encode(key, *K::VERSIONS.start()), value.map(|value| internal::encode(&value, *V::VERSIONS.start())))
-}
-
-pub(super) fn read_value<V: Versioned, T>(
-    value: Option<&[u8]>,
-    convert: impl Fn(V) -> T,
-) -> Result<Option<T>, UnknownRecord> {
-    Ok(value.map(read).transpose()?.map(convert))
 }
 
 fn offset_key(key: &OffsetKey) -> Bytes {

@@ -10,15 +10,16 @@ mod format;
 mod share;
 mod streams;
 mod tasks;
+mod versioned;
 
 use bytes::Bytes;
 use protocol::Uuid;
 
 pub use consumer::*;
-pub use format::UnknownRecord;
 pub use share::{ShareAssignment, ShareMemberMetadata, ShareRecord, SharedTopics};
 pub use streams::StreamsRecord;
 pub use tasks::{CurrentTasks, TaskId, Tasks};
+pub use versioned::UnknownRecord;
 
 /// One record of `__consumer_offsets`.
 ///

@@ -13,7 +13,7 @@ use protocol::internal::{
 };
 
 use super::consumer::{Assignment, ConsumerGroupEpoch};
-use super::format::{UnknownRecord, encode, read, read_value};
+use super::versioned::{UnknownRecord, encode, read, read_value};
 
 const MEMBER_KEY: i16 = 10;
 const EPOCH_KEY: i16 = 11;

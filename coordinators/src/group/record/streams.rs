@@ -9,8 +9,8 @@ use protocol::internal::streams_group::*;
 use protocol::internal::version_of;
 
 use super::consumer::MemberState;
-use super::format::{UnknownRecord, encode, read, read_value};
 use super::tasks::{CurrentTasks, TaskId, Tasks};
+use super::versioned::{UnknownRecord, encode, read, read_value};
 
 const EPOCH_KEY: i16 = 17;
 const MEMBER_KEY: i16 = 19;
