@@ -4,9 +4,48 @@ use std::fmt;
 
 use security::escape;
 
-const GAP: &str = "  ";
+/// A column of a table. Its cells are escaped when it is formatted.
+pub(crate) struct Column {
+    /// The heading, followed by the cells.
+    texts: Vec<String>,
+    /// The width in characters. A longer text moves the rest of its line to the right.
+    width: usize,
+    is_right_aligned: bool,
+}
 
-/// A table with headings. Numbers are right-aligned and text is left-aligned.
+impl Column {
+    /// A column that is padded to `width`.
+    pub(crate) fn fixed(heading: &str, width: usize, cells: Vec<String>) -> Column {
+        let texts = [heading].into_iter().chain(cells.iter().map(String::as_str));
+        Column { texts: texts.map(|text| escape::line(text).into_owned()).collect(), width, is_right_aligned: false }
+    }
+
+    /// A column that is padded to its widest cell, and at least to `min_width`.
+    pub(crate) fn fitted(heading: &str, min_width: usize, cells: Vec<String>) -> Column {
+        let column = Column::fixed(heading, min_width, cells);
+        let width = column.texts[1..].iter().map(|text| text.chars().count()).fold(min_width, usize::max);
+        Column { width, ..column }
+    }
+
+    /// A column without padding, for the end of a line.
+    pub(crate) fn unpadded(heading: &str, cells: Vec<String>) -> Column {
+        Column::fixed(heading, 0, cells)
+    }
+}
+
+/// Returns the lines of a table, without line breaks. The columns have equally many cells.
+pub(crate) fn lines(columns: &[Column], separator: &str) -> Vec<String> {
+    let line = |row: usize| {
+        let padded = columns.iter().map(|Column { texts, width, is_right_aligned }| match is_right_aligned {
+            true => format!("{:>width$}", texts[row]),
+            false => format!("{:<width$}", texts[row]),
+        });
+        padded.collect::<Vec<_>>().join(separator)
+    };
+    (0..columns.first().map_or(0, |column| column.texts.len())).map(line).collect()
+}
+
+/// A table of Ottla's own commands. Numbers are right-aligned and text is left-aligned.
 pub(crate) struct Table {
     headings: Vec<&'static str>,
     rows: Vec<Vec<String>>,
@@ -19,43 +58,21 @@ impl Table {
 
     /// Adds a row. Empty and missing cells are printed as a dash, so that the output can be split on whitespace.
     pub(crate) fn row<const N: usize>(&mut self, cells: [String; N]) {
-        self.rows.push(cells.iter().map(|cell| escape::line(cell).into_owned()).collect());
+        self.rows.push(cells.into());
     }
-
-    fn cell(row: &[String], column: usize) -> &str {
-        row.get(column).map(String::as_str).filter(|cell| !cell.is_empty()).unwrap_or("-")
-    }
-
-    fn write_line<'a>(f: &mut fmt::Formatter<'_>, columns: &[Column], cell: impl Fn(usize) -> &'a str) -> fmt::Result {
-        let mut line = String::new();
-        for (index, column) in columns.iter().enumerate() {
-            let width = column.width;
-            let text = cell(index);
-            let padded = if column.is_number { format!("{text:>width$}") } else { format!("{text:<width$}") };
-            line.push_str(if index == 0 { "" } else { GAP });
-            line.push_str(&padded);
-        }
-        writeln!(f, "{}", line.trim_end())
-    }
-}
-
-struct Column {
-    /// The column's width in characters.
-    width: usize,
-    is_number: bool,
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let column = |(index, heading): (usize, &&str)| {
-            let cells = || self.rows.iter().map(|row| Table::cell(row, index));
-            let widest = cells().map(|cell| cell.chars().count()).max().unwrap_or(0);
-            let is_number = cells().all(|cell| cell == "-" || cell.parse::<i64>().is_ok());
-            Column { width: widest.max(heading.len()), is_number: is_number && !self.rows.is_empty() }
+            let cell =
+                |row: &Vec<String>| row.get(index).filter(|cell| !cell.is_empty()).map_or("-".into(), String::clone);
+            let cells: Vec<String> = self.rows.iter().map(cell).collect();
+            let is_number = !cells.is_empty() && cells.iter().all(|cell| cell == "-" || cell.parse::<i64>().is_ok());
+            Column { is_right_aligned: is_number, ..Column::fitted(heading, heading.len(), cells) }
         };
         let columns: Vec<Column> = self.headings.iter().enumerate().map(column).collect();
-        Table::write_line(f, &columns, |index| self.headings[index])?;
-        self.rows.iter().try_for_each(|row| Table::write_line(f, &columns, |index| Table::cell(row, index)))
+        lines(&columns, "  ").iter().try_for_each(|line| writeln!(f, "{}", line.trim_end()))
     }
 }
 
@@ -71,6 +88,13 @@ mod tests {
         table.row(["b".into()]);
         let expected = ["NAME      N  NOTE", "a         7  -", "größer  100  x", "b         -  -", ""];
         assert_eq!(table.to_string(), expected.join("\n"));
+    }
+
+    #[test]
+    fn long_cell_widens_only_a_fitted_column_and_is_escaped() {
+        let cells = || vec!["a\nb".to_owned(), "c".to_owned()];
+        let columns = [Column::fitted("A", 2, cells()), Column::fixed("B", 2, cells()), Column::unpadded("C", cells())];
+        assert_eq!(lines(&columns, "|"), ["A   |B |C", r"a\nb|a\nb|a\nb", "c   |c |c"]);
     }
 
     #[test]

@@ -29,6 +29,7 @@ pub mod health;
 mod lag_history;
 mod metadata;
 mod next_record_timestamp;
+pub mod offset_reset;
 mod offsets;
 mod partitioner;
 mod producer;

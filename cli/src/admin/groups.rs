@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::offset_reset::{Plan, commit_request};
 use client::{ClientError, Cluster, Connection, Retries, TopicPartition};
 use protocol::ErrorCode;
 use protocol::internal::{self, ConsumerProtocolAssignment};
@@ -9,11 +10,13 @@ use protocol::messages::consumer_group_describe::{self, ConsumerGroupDescribeReq
 use protocol::messages::delete_groups::DeleteGroupsRequest;
 use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroupMember};
 use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
-use protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use protocol::messages::offset_commit::OffsetCommitRequest;
 use protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 
 /// The state reported for a nonexistent group by brokers that do not return an error for it.
 const DEAD_STATE: &str = "Dead";
+/// The group type and protocol type of share groups.
+pub(crate) const SHARE: &str = "share";
 /// The protocol type of consumer groups.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 /// The member type of a classic protocol member in a consumer protocol group.
@@ -72,7 +75,7 @@ pub(crate) struct TargetAssignment {
 impl Group {
     pub(crate) fn is_share_group(&self) -> bool {
         // A classic group may use any protocol type.
-        self.epochs.is_some() && self.protocol_type == super::share_groups::SHARE
+        self.epochs.is_some() && self.protocol_type == SHARE
     }
 }
 
@@ -246,30 +249,8 @@ pub(crate) async fn delete(cluster: &Cluster, id: &str) -> Result<(), ClientErro
 }
 
 /// Commits offsets for a group that has no members. Fails with the first partition error.
-pub(crate) async fn commit(
-    cluster: &Cluster,
-    id: &str,
-    offsets: &BTreeMap<TopicPartition, i64>,
-) -> Result<(), ClientError> {
-    let mut topics: BTreeMap<&str, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    for (topic_partition, offset) in offsets {
-        topics.entry(&topic_partition.topic).or_default().push(OffsetCommitRequestPartition {
-            partition_index: topic_partition.partition,
-            committed_offset: *offset,
-            committed_metadata: Some(String::new()),
-            ..Default::default()
-        });
-    }
-    let topic = |(name, partitions): (&str, _)| OffsetCommitRequestTopic {
-        name: name.into(),
-        partitions,
-        ..Default::default()
-    };
-    let request = OffsetCommitRequest {
-        group_id: id.into(),
-        topics: topics.into_iter().map(topic).collect(),
-        ..Default::default()
-    };
+pub(crate) async fn commit(cluster: &Cluster, id: &str, plan: &Plan) -> Result<(), ClientError> {
+    let request = commit_request(id, plan);
     let commit = async |coordinator: &Connection| {
         let version = coordinator.version_up_to::<OffsetCommitRequest>(LAST_NAME_VERSION)?;
         for topic in coordinator.send_version(&request, version).await?.topics {

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use client::offset_reset::{Plan, share_request};
 use client::{ClientError, Cluster, Connection, TopicPartition};
-use protocol::messages::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
-};
 use protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };
@@ -17,11 +15,10 @@ use protocol::messages::share_group_describe::{self, ShareGroupDescribeRequest};
 use protocol::{ErrorCode, Uuid};
 use serde::Serialize;
 
-use super::groups::{self, Assignment, Epochs, Group, Member, TargetAssignment, is_unsupported, with_coordinator};
+use super::groups::{
+    self, Assignment, Epochs, Group, Member, SHARE, TargetAssignment, is_unsupported, with_coordinator,
+};
 use super::is_ottla;
-
-/// The group type and protocol type of share groups.
-pub(crate) const SHARE: &str = "share";
 
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug)]
@@ -158,20 +155,8 @@ pub(crate) async fn deliveries(cluster: &Cluster, id: &str) -> Result<BTreeMap<(
 
 /// Sets the start offsets of a group without members, and creates the group if necessary. Fails with the first
 /// partition error.
-pub(crate) async fn reset(
-    cluster: &Cluster,
-    id: &str,
-    offsets: &BTreeMap<TopicPartition, i64>,
-) -> Result<(), ClientError> {
-    let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
-    for (key, &start_offset) in offsets {
-        let partition = AlterShareGroupOffsetsRequestPartition { partition_index: key.partition, start_offset };
-        topics.entry(&key.topic).or_default().push(partition);
-    }
-    let topic =
-        |(name, partitions): (&str, _)| AlterShareGroupOffsetsRequestTopic { topic_name: name.into(), partitions };
-    let request =
-        AlterShareGroupOffsetsRequest { group_id: id.into(), topics: topics.into_iter().map(topic).collect() };
+pub(crate) async fn reset(cluster: &Cluster, id: &str, plan: &Plan) -> Result<(), ClientError> {
+    let request = share_request(id, plan);
     let alter = async |coordinator: &Connection| {
         let response = coordinator.send(&request).await?;
         ClientError::check(format!("group {id}"), response.error_code, response.error_message)?;

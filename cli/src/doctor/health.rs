@@ -15,6 +15,7 @@ use tokio::time::timeout;
 
 use super::advertised::ConnectedBroker;
 use super::report::Finding;
+use crate::admin::groups::SHARE;
 use crate::admin::{partial_queries, share_groups};
 use crate::health::{Membership, listed_controllers, min_isrs};
 
@@ -154,7 +155,7 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<Stri
     let mut unavailable = BTreeSet::new();
     let listed = found.into_iter().take(GROUPS_MAX);
     let zero_lag = |group: ListedGroup| {
-        let is_share_group = group.group_type.eq_ignore_ascii_case(share_groups::SHARE);
+        let is_share_group = group.group_type.eq_ignore_ascii_case(SHARE);
         (group.group_id, GroupLag { state: group.group_state, is_share_group, records: 0 })
     };
     let mut groups: BTreeMap<String, GroupLag> = listed.map(zero_lag).collect();

@@ -267,7 +267,7 @@ fn format_description(group: &GroupDescription) -> String {
     }
     let (coordinator, members) = (&group.coordinator, group.members.len());
     text.push_str(&format!("  coordinator {coordinator}  members {members}  type {}\n", group.group_type));
-    if group.group_type == share_groups::SHARE {
+    if group.group_type == groups::SHARE {
         return text + &format_share_tables(group);
     }
     let mut table =

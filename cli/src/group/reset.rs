@@ -2,32 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use client::offset_reset::{self, OffsetChange};
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
 use protocol::ErrorCode;
 use security::escape;
-use serde::Serialize;
 
 use super::arguments::{GroupResetArgs, ResetTarget};
 use crate::admin::{groups, partition_args, share_groups};
 use crate::error::{Failure, Outcome};
 use crate::table::Table;
 use crate::terminal_output::{or_empty, print_as};
-
-/// The offset change of one partition.
-#[derive(Serialize)]
-struct OffsetChange {
-    topic: String,
-    partition: i32,
-    from: Option<i64>,
-    to: i64,
-    /// The numbers of records that will be replayed and skipped; `None` if there was no committed offset.
-    #[serde(rename = "again")]
-    replayed: Option<i64>,
-    skipped: Option<i64>,
-    /// Explains why `to` differs from the requested target. Goes to stderr, so it is not part of the JSON output.
-    #[serde(skip)]
-    warning: Option<String>,
-}
 
 pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     let GroupResetArgs { group, to, topics, share, dry_run, output } = args;
@@ -48,7 +32,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
         true => committed.keys().cloned().collect(),
         false => partition_args::resolve(cluster, topics.iter().map(String::as_str)).await?,
     };
-    let changes = plan(cluster, *to, &partitions, &committed).await?;
+    let (changes, warnings) = plan(cluster, *to, &partitions, &committed).await?;
     if changes.is_empty() {
         let remedy = match topics.is_empty() {
             true => "select topics with --topic, and use an absolute --to",
@@ -57,21 +41,14 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
         return Err(Failure::Input(format!("group {group} has no committed offsets to reset; {remedy}")));
     }
     if !dry_run {
-        let offsets = changes
-            .iter()
-            .map(|change| (TopicPartition::new(change.topic.as_str(), change.partition), change.to))
-            .collect();
+        let offsets = offset_reset::plan(&changes);
         match is_share_group {
             true => share_groups::reset(cluster, group, &offsets).await?,
             false => groups::commit(cluster, group, &offsets).await?,
         }
     }
     print_as(*output, &changes, |changes| format_changes(changes))?;
-    for OffsetChange { topic, partition, warning, .. } in &changes {
-        if let Some(warning) = warning {
-            eprintln!("warning: {topic}-{partition}: {warning}");
-        }
-    }
+    warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     if *dry_run {
         let hint = if member_count > 0 { "; stop the group's consumers before you reset its offsets" } else { "" };
         eprintln!("dry run: nothing was changed{hint}");
@@ -98,12 +75,13 @@ async fn current_offsets(
         .collect())
 }
 
+/// Returns the changes, and a warning for each that differs from the target.
 async fn plan(
     cluster: &Cluster,
     to: ResetTarget,
     partitions: &[TopicPartition],
     committed: &BTreeMap<TopicPartition, i64>,
-) -> Result<Vec<OffsetChange>, ClientError> {
+) -> Result<(Vec<OffsetChange>, Vec<String>), ClientError> {
     let log_start = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
     let end = list_offsets(cluster, partitions, StartOffset::Latest).await?;
     let wanted = match to {
@@ -113,24 +91,13 @@ async fn plan(
             .map(|(topic_partition, offset)| (topic_partition.clone(), offset.saturating_add(count)))
             .collect(),
     };
-    let change_for = |topic_partition: &TopicPartition| {
-        let (log_start, end) = (*log_start.get(topic_partition)?, *end.get(topic_partition)?);
-        let clamp = |offset: i64| offset.min(end).max(log_start);
-        let requested = *wanted.get(topic_partition)?;
-        let warning = out_of_range_warning(to, requested, log_start, end);
-        let (from, to) = (committed.get(topic_partition).copied(), clamp(requested));
-        let shift = from.map(|from| to - clamp(from));
-        Some(OffsetChange {
-            topic: topic_partition.topic.to_string(),
-            partition: topic_partition.partition,
-            from,
-            to,
-            replayed: shift.map(|count| (-count).max(0)),
-            skipped: shift.map(|count| count.max(0)),
-            warning,
-        })
+    let mut warnings = Vec::new();
+    let change_for = |key: &TopicPartition| {
+        let (log_start, end, requested) = (*log_start.get(key)?, *end.get(key)?, *wanted.get(key)?);
+        warnings.extend(out_of_range_warning(to, requested, log_start, end).map(|warning| format!("{key}: {warning}")));
+        Some(OffsetChange::new(key, committed.get(key).copied(), requested, log_start, end))
     };
-    Ok(partitions.iter().filter_map(change_for).collect())
+    Ok((partitions.iter().filter_map(change_for).collect(), warnings))
 }
 
 fn out_of_range_warning(target: ResetTarget, requested: i64, start: i64, end: i64) -> Option<String> {
@@ -151,7 +118,7 @@ fn out_of_range_warning(target: ResetTarget, requested: i64, start: i64, end: i6
 
 fn format_changes(changes: &[OffsetChange]) -> String {
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO", "REPLAYED", "SKIPPED"]);
-    for OffsetChange { topic, partition, from, to, replayed, skipped, .. } in changes {
+    for OffsetChange { topic, partition, from, to, replayed, skipped } in changes {
         let (replayed, skipped) = (or_empty(*replayed), or_empty(*skipped));
         table.row([topic.clone(), partition.to_string(), or_empty(*from), to.to_string(), replayed, skipped]);
     }

@@ -1,12 +1,15 @@
 //! `kafka-cluster`: shows the cluster ID, endpoints and API versions, and unregisters brokers and controllers.
 
 use client::ClientError;
+use protocol::messages::describe_cluster::DescribeClusterBroker;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
+use super::table::spaced;
 use super::{BOOTSTRAP_CONTROLLER, broker_api_versions, cluster_endpoint, subcommand, to_java_failure};
 use crate::admin::endpoint::Endpoint;
 use crate::admin::nodes;
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
@@ -80,17 +83,21 @@ async fn list_endpoints(parsed: &ParsedArgs) -> Outcome {
 /// Formats one line per node. Controllers have no STATE column, because only brokers can be fenced.
 fn format_endpoints(endpoint: &Endpoint) -> String {
     let nodes = &endpoint.cluster.brokers;
-    let width = nodes.iter().map(|node| node.host.len()).max().unwrap_or(0);
-    let line = |id: &str, host: &str, port: &str, rack: &str, state: &str, kind: &str| {
-        let state = if endpoint.is_controller() { String::new() } else { format!("{state:<10} ") };
-        format!("{id:<10} {host:<width$} {port:<10} {rack:<10} {state}{kind:<15}\n")
-    };
-    let kind = if endpoint.is_controller() { "controller" } else { "broker" };
-    let mut text = line("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE");
-    for node in nodes {
-        let state = if node.is_fenced { "fenced" } else { "unfenced" };
-        let rack = node.rack.as_deref().unwrap_or("null");
-        text.push_str(&line(&node.broker_id.to_string(), &node.host, &node.port.to_string(), rack, state, kind));
+    let cells = |cell: fn(&DescribeClusterBroker) -> String| nodes.iter().map(cell).collect();
+    let mut columns = vec![
+        Column::fixed("ID", 10, cells(|node| node.broker_id.to_string())),
+        Column::fitted("HOST", 0, cells(|node| node.host.clone())),
+        Column::fixed("PORT", 10, cells(|node| node.port.to_string())),
+        Column::fixed("RACK", 10, cells(|node| node.rack.as_deref().unwrap_or("null").to_owned())),
+    ];
+    if !endpoint.is_controller() {
+        columns.push(Column::fixed(
+            "STATE",
+            10,
+            cells(|node| if node.is_fenced { "fenced" } else { "unfenced" }.into()),
+        ));
     }
-    text
+    let kind = if endpoint.is_controller() { "controller" } else { "broker" };
+    columns.push(Column::fixed("ENDPOINT_TYPE", 15, vec![kind.to_owned(); nodes.len()]));
+    spaced(&columns)
 }

@@ -1,12 +1,14 @@
 //! `kafka-groups`: lists groups of every type.
 
 use protocol::messages::list_groups::ListedGroup;
-use security::escape;
 
+use super::consumer_groups::capitalize;
 use super::flags::{Flag, ParsedArgs, switch, value};
+use super::table::spaced;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 use crate::admin::groups;
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
@@ -48,14 +50,11 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     });
     let cells = found.iter().flat_map(|group| [&group.group_id, &group.group_type, &group.protocol_type]);
     let width = cells.map(String::len).max().unwrap_or(0).max(WIDTH);
-    let line = |name: &str, kind: &str, protocol: &str| {
-        let [name, kind, protocol] = [name, kind, protocol].map(escape::line);
-        format!("{name:<width$} {kind:<width$} {protocol:<width$}\n")
-    };
-    let row = |group: &ListedGroup| {
-        let kind = &group.group_type;
-        let (first, rest) = kind.split_at(kind.len().min(1));
-        line(&group.group_id, &format!("{}{rest}", first.to_uppercase()), &group.protocol_type)
-    };
-    print_text(&std::iter::once(line("GROUP", "TYPE", "PROTOCOL")).chain(found.iter().map(row)).collect::<String>())
+    let column =
+        |heading, cell: fn(&ListedGroup) -> String| Column::fixed(heading, width, found.iter().map(cell).collect());
+    print_text(&spaced(&[
+        column("GROUP", |group| group.group_id.clone()),
+        column("TYPE", |group| capitalize(&group.group_type)),
+        column("PROTOCOL", |group| group.protocol_type.clone()),
+    ]))
 }

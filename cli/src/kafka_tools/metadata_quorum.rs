@@ -3,7 +3,7 @@
 use protocol::Uuid;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::table::table;
+use super::table::tabbed;
 use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, quorum_voters, subcommand, to_java_failure};
 use crate::admin::quorum::{self, QuorumInfo, ReplicaState};
 use crate::clock::now_ms;
@@ -125,7 +125,7 @@ async fn format_replication(parsed: &ParsedArgs) -> Result<String, Failure> {
     let mut rows = vec![COLUMNS.map(str::to_owned), row(leader, "Leader")];
     rows.extend(followers.map(|voter| row(voter, "Follower")));
     rows.extend(quorum.state.observers.iter().map(|observer| row(observer, "Observer")));
-    Ok(table(&rows))
+    Ok(tabbed(&rows))
 }
 
 #[cfg(test)]

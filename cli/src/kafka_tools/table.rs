@@ -1,16 +1,27 @@
-//! The table format of Kafka's newer tools.
+//! The table formats of Kafka's tools.
 
-use security::escape;
+use crate::table::{Column, lines};
 
-/// Pads each cell to its column's width and follows it with a tab.
-pub(crate) fn table<const N: usize>(rows: &[[String; N]]) -> String {
-    let width = |column: usize| rows.iter().map(|row| escape::line(&row[column]).chars().count()).max().unwrap_or(0);
-    let widths: [usize; N] = std::array::from_fn(width);
-    let line = |row: &[String; N]| {
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{:<width$}\t", escape::line(cell)));
-        cells.chain(std::iter::once("\n".to_string())).collect::<String>()
+/// The minimum width of a column of names.
+pub(crate) const NAME_WIDTH: usize = 15;
+
+/// The format of the group tools, whose columns are separated by a space.
+pub(crate) fn spaced(columns: &[Column]) -> String {
+    lines(columns, " ").join("\n") + "\n"
+}
+
+/// Like [`spaced`], after an empty line.
+pub(crate) fn paragraph(columns: &[Column]) -> String {
+    format!("\n{}", spaced(columns))
+}
+
+/// The format of the newer tools, which follow each cell with a tab. The first row has the headings.
+pub(crate) fn tabbed<const N: usize>(rows: &[[String; N]]) -> String {
+    let Some((headings, rows)) = rows.split_first() else { return String::new() };
+    let column = |(index, heading): (usize, &String)| {
+        Column::fitted(heading, heading.len(), rows.iter().map(|row| row[index].clone()).collect())
     };
-    rows.iter().map(line).collect()
+    lines(&headings.iter().enumerate().map(column).collect::<Vec<_>>(), "\t").join("\t\n") + "\t\n"
 }
 
 #[cfg(test)]
@@ -20,6 +31,6 @@ mod tests {
     #[test]
     fn columns_are_padded_to_the_widest_cell() {
         let rows = [["Id", "Lag"], ["10000", "0"]].map(|row| row.map(str::to_owned));
-        assert_eq!(table(&rows), "Id   \tLag\t\n10000\t0  \t\n");
+        assert_eq!(tabbed(&rows), "Id   \tLag\t\n10000\t0  \t\n");
     }
 }

@@ -5,9 +5,11 @@ use protocol::ErrorCode;
 
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
+use super::super::table::{NAME_WIDTH, paragraph};
 use super::{print_group_error, selected_groups};
 use crate::admin::{groups, partition_args, topics};
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::{print_line, print_text};
 
 /// Shown in the partition column for an error that applies to the whole topic.
@@ -105,12 +107,11 @@ pub(in crate::kafka_tools) async fn delete_topic_offsets(cluster: &Cluster, id: 
     }
     // Like Kafka's tool, sort by the topic name concatenated with the partition number.
     rows.sort_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
-    let topic = rows.iter().map(|line| line.0.len()).max().unwrap_or(0).max(15);
-    let mut text = format!("\n{:<topic$} {:<10} {:<15}", "TOPIC", "PARTITION", "STATUS");
-    for (name, partition, message) in rows {
-        let status = message.map_or_else(|| "Successful".into(), |message| format!("Error: {message}"));
-        text.push_str(&format!("\n{name:<topic$} {partition:<10} {status:<15}"));
-    }
-    text.push('\n');
-    print_text(&text)
+    let status =
+        |message: &Option<_>| message.as_ref().map_or("Successful".into(), |message| format!("Error: {message}"));
+    print_text(&paragraph(&[
+        Column::fitted("TOPIC", NAME_WIDTH, rows.iter().map(|(topic, ..)| topic.to_string()).collect()),
+        Column::fixed("PARTITION", 10, rows.iter().map(|(_, partition, _)| partition.clone()).collect()),
+        Column::fixed("STATUS", 15, rows.iter().map(|(.., message)| status(message)).collect()),
+    ]))
 }

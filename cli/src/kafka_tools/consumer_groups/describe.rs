@@ -2,23 +2,22 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
 use client::{ClientError, Cluster, CommittedOffset, TopicPartition, fetch_committed};
 use protocol::ErrorCode;
 use security::escape;
 
 use super::super::flags::ParsedArgs;
+use super::super::table::{NAME_WIDTH, paragraph};
 use super::selected_groups;
 use crate::admin::groups::{self, Assignment, Group, Member};
 use crate::admin::{nodes, topics};
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::{commas, print_text};
 
-/// The minimum column width.
-const MIN_WIDTH: usize = 15;
 /// The minimum width of an assignment column.
-const MIN_ASSIGNMENT_WIDTH: usize = 20;
+const ASSIGNMENT_WIDTH: usize = 20;
 /// The placeholder for a missing value.
 const MISSING: &str = "-";
 
@@ -116,74 +115,29 @@ fn offsets_table(
     ends: &BTreeMap<TopicPartition, i64>,
     verbose: bool,
 ) -> String {
-    let width = |texts: &mut dyn Iterator<Item = &str>| texts.map(str::len).max().unwrap_or(0).max(MIN_WIDTH);
-    let topic_width = width(&mut rows.iter().map(|row| &*row.topic_partition.topic));
-    let consumer_width = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.id.as_str()));
-    let host_width = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.host.as_str()));
-    let group_width = group.id.len().max(MIN_WIDTH);
-    let line = |cells: [&str; 10]| {
-        let [group, topic_name, partition, epoch, current, end, lag, member, address, client] = cells.map(escape::line);
-        let epoch = if verbose { format!("{epoch:<15} ") } else { String::new() };
-        format!(
-            "\n{group:<group_width$} {topic_name:<topic_width$} {partition:<10} {epoch}{current:<15} {end:<15} {lag:<15} \
-             {member:<consumer_width$} {address:<host_width$} {client}"
-        )
+    let cells = |cell: &dyn Fn(&Row<'_>) -> Option<String>| {
+        rows.iter().map(|row| cell(row).unwrap_or_else(|| MISSING.into())).collect()
     };
-    let mut text = line([
-        "GROUP",
-        "TOPIC",
-        "PARTITION",
-        "LEADER-EPOCH",
-        "CURRENT-OFFSET",
-        "LOG-END-OFFSET",
-        "LAG",
-        "CONSUMER-ID",
-        "HOST",
-        "CLIENT-ID",
+    let numbers = |number: &dyn Fn(&TopicPartition) -> Option<i64>| {
+        cells(&|row| number(row.topic_partition).map(|number| number.to_string()))
+    };
+    let current = |key: &TopicPartition| Some(committed.get(key)?.offset);
+    let epoch = |key: &TopicPartition| Some(i64::from(committed.get(key)?.leader_epoch)).filter(|epoch| *epoch >= 0);
+    let mut columns = vec![
+        Column::fitted("GROUP", NAME_WIDTH, vec![group.id.clone(); rows.len()]),
+        Column::fitted("TOPIC", NAME_WIDTH, cells(&|row| Some(row.topic_partition.topic.to_string()))),
+        Column::fixed("PARTITION", 10, numbers(&|key| Some(key.partition.into()))),
+    ];
+    columns.extend(verbose.then(|| Column::fixed("LEADER-EPOCH", 15, numbers(&epoch))));
+    columns.extend([
+        Column::fixed("CURRENT-OFFSET", 15, numbers(&current)),
+        Column::fixed("LOG-END-OFFSET", 15, numbers(&|key| ends.get(key).copied())),
+        Column::fixed("LAG", 15, numbers(&|key| Some(ends.get(key)? - current(key)?))),
+        Column::fitted("CONSUMER-ID", NAME_WIDTH, cells(&|row| Some(row.member?.id.clone()))),
+        Column::fitted("HOST", NAME_WIDTH, cells(&|row| Some(row.member?.host.clone()))),
+        Column::unpadded("CLIENT-ID", cells(&|row| Some(row.member?.client_id.clone()))),
     ]);
-    let or_missing = |number: Option<i64>| number.map_or_else(|| MISSING.into(), |number| number.to_string());
-    for row in rows {
-        let found = committed.get(row.topic_partition);
-        let (current, end) = (found.map(|found| found.offset), ends.get(row.topic_partition).copied());
-        let epoch = found.map(|found| i64::from(found.leader_epoch)).filter(|epoch| *epoch >= 0);
-        text.push_str(&line([
-            &group.id,
-            &row.topic_partition.topic,
-            &row.topic_partition.partition.to_string(),
-            &or_missing(epoch),
-            &or_missing(current),
-            &or_missing(end),
-            &or_missing(current.zip(end).map(|(current, end)| end - current)),
-            row.member.map_or(MISSING, |member| &member.id),
-            row.member.map_or(MISSING, |member| &member.host),
-            row.member.map_or(MISSING, |member| &member.client_id),
-        ]));
-    }
-    text.push('\n');
-    text
-}
-
-/// A row of the members table.
-struct MemberCells<'a> {
-    member: &'a Member,
-    epoch: String,
-    assigned: String,
-    target: String,
-    upgraded: String,
-}
-
-impl MemberCells<'_> {
-    fn new(member: &Member) -> MemberCells<'_> {
-        let target = member.target.as_ref();
-        let upgraded = target.and_then(|target| target.is_upgraded);
-        MemberCells {
-            member,
-            epoch: target.map_or_else(|| MISSING.into(), |target| target.member_epoch.to_string()),
-            assigned: format_assignment(&member.assigned).unwrap_or_else(|| MISSING.into()),
-            target: target.and_then(|target| format_assignment(&target.assigned)).unwrap_or_else(|| MISSING.into()),
-            upgraded: upgraded.map_or_else(|| MISSING.into(), |is_upgraded| is_upgraded.to_string()),
-        }
-    }
+    paragraph(&columns)
 }
 
 /// Formats an assignment as `topic:0,1;other:2`. `None` if it is empty.
@@ -199,55 +153,41 @@ pub(in crate::kafka_tools) fn format_assignment(assigned: &Assignment) -> Option
 }
 
 fn format_members(group: &Group, verbose: bool) -> String {
-    let cells: Vec<MemberCells<'_>> = members_by_partition_count(group).into_iter().map(MemberCells::new).collect();
-    let width = |text: fn(&MemberCells<'_>) -> usize, min_width: usize| {
-        cells.iter().map(text).max().unwrap_or(0).max(min_width)
+    let members = members_by_partition_count(group);
+    let cells = |cell: &dyn Fn(&Member) -> Option<String>| {
+        members.iter().map(|member| cell(member).unwrap_or_else(|| MISSING.into())).collect()
     };
-    let instance_id_text = |member: &Member| member.instance_id.clone().unwrap_or_default();
-    let has_instances = group.members.iter().any(|member| member.instance_id.is_some());
-    let group_width = if cells.is_empty() { MIN_WIDTH } else { group.id.len().max(MIN_WIDTH) };
-    let consumer_width = width(|cells| cells.member.id.len(), MIN_WIDTH);
-    let instance_width = width(|cells| cells.member.instance_id.as_ref().map_or(0, String::len), 17);
-    let host_width = width(|cells| cells.member.host.len(), MIN_WIDTH);
-    let client_width = width(|cells| cells.member.client_id.len(), MIN_WIDTH);
-    let current_width = width(|cells| cells.assigned.len(), MIN_ASSIGNMENT_WIDTH);
-    let target_width = width(|cells| cells.target.len(), MIN_ASSIGNMENT_WIDTH);
-    // Show the UPGRADED column only if the group has both classic and consumer protocol members, as it does during a
-    // migration.
-    let is_mixed = ["true", "false"].iter().all(|known| cells.iter().any(|cells| cells.upgraded == *known));
-    let line = |member_columns: [&str; 6], verbose_columns: [&str; 5]| {
-        let [group, id, instance_id, address, client_id, count] = member_columns.map(escape::line);
-        let [epoch, assigned, target_epoch, target_assigned, upgraded] = verbose_columns.map(escape::line);
-        let instance_id = if has_instances { format!("{instance_id:<instance_width$} ") } else { String::new() };
-        let mut line = format!(
-            "{group:<group_width$} {id:<consumer_width$} {instance_id}{address:<host_width$} {client_id:<client_width$} {count:<15} "
-        );
-        if verbose {
-            // Writing to a string cannot fail.
-            let _ = write!(
-                line,
-                "{epoch:<15} {assigned:<current_width$} {target_epoch:<15} {target_assigned:<target_width$}"
-            );
-            line.push_str(&if is_mixed { format!(" {upgraded}") } else { String::new() });
-        }
-        line.push('\n');
-        line
-    };
-    let mut text = String::from("\n");
-    text.push_str(&line(
-        ["GROUP", "CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID", "#PARTITIONS"],
-        ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT", "UPGRADED"],
-    ));
-    let target_epoch = group.epochs.map_or_else(|| MISSING.into(), |epochs| epochs.assignment.to_string());
-    for cells in &cells {
-        let member = cells.member;
-        let count = count(&member.assigned).to_string();
-        text.push_str(&line(
-            [&group.id, &member.id, &instance_id_text(member), &member.host, &member.client_id, &count],
-            [&cells.epoch, &cells.assigned, &target_epoch, &cells.target, &cells.upgraded],
-        ));
+    let mut columns = vec![
+        Column::fitted("GROUP", NAME_WIDTH, vec![group.id.clone(); members.len()]),
+        Column::fitted("CONSUMER-ID", NAME_WIDTH, cells(&|member| Some(member.id.clone()))),
+    ];
+    if members.iter().any(|member| member.instance_id.is_some()) {
+        let ids = cells(&|member| Some(member.instance_id.clone().unwrap_or_default()));
+        columns.push(Column::fitted("GROUP-INSTANCE-ID", 17, ids));
     }
-    text
+    columns.extend([
+        Column::fitted("HOST", NAME_WIDTH, cells(&|member| Some(member.host.clone()))),
+        Column::fitted("CLIENT-ID", NAME_WIDTH, cells(&|member| Some(member.client_id.clone()))),
+        Column::fixed("#PARTITIONS", 15, cells(&|member| Some(count(&member.assigned).to_string()))),
+    ]);
+    if !verbose {
+        // Kafka's tool ends these lines with a space.
+        columns.push(Column::unpadded("", vec![String::new(); members.len()]));
+        return paragraph(&columns);
+    }
+    let target_assignments = cells(&|member| format_assignment(&member.target.as_ref()?.assigned));
+    columns.extend([
+        Column::fixed("CURRENT-EPOCH", 15, cells(&|member| Some(member.target.as_ref()?.member_epoch.to_string()))),
+        Column::fitted("CURRENT-ASSIGNMENT", ASSIGNMENT_WIDTH, cells(&|member| format_assignment(&member.assigned))),
+        Column::fixed("TARGET-EPOCH", 15, cells(&|_| Some(group.epochs?.assignment.to_string()))),
+        Column::fitted("TARGET-ASSIGNMENT", ASSIGNMENT_WIDTH, target_assignments),
+    ]);
+    // Only a group that is migrating has members of both protocols.
+    let is_upgraded = |member: &Member| member.target.as_ref()?.is_upgraded;
+    if [true, false].iter().all(|kind| members.iter().any(|member| is_upgraded(member) == Some(*kind))) {
+        columns.push(Column::unpadded("UPGRADED", cells(&|member| Some(is_upgraded(member)?.to_string()))));
+    }
+    paragraph(&columns)
 }
 
 /// Formats the address and the broker ID of a group's coordinator.
@@ -261,31 +201,18 @@ pub(in crate::kafka_tools) async fn coordinator_label(cluster: &Cluster, group: 
 }
 
 async fn format_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
-    let coordinator = coordinator_label(cluster, group).await?;
-    let coordinator_width = coordinator.len().max(25);
-    let group_width = group.id.len().max(MIN_WIDTH);
-    let line = |cells: [&str; 7]| {
-        let [group, address, assignor, state, epoch, target_epoch, members] = cells.map(escape::line);
-        let epochs = if verbose { format!("{epoch:<15} {target_epoch:<25} ") } else { String::new() };
-        format!("\n{group:<group_width$} {address:<coordinator_width$} {assignor:<20} {state:<20} {epochs}{members}")
-    };
     let assignor = if group.assignor.is_empty() { MISSING } else { &group.assignor };
-    let members = group.members.len().to_string();
-    let [epoch, target_epoch] = match group.epochs {
-        Some(epochs) => [epochs.group, epochs.assignment].map(|epoch| epoch.to_string()),
-        None => [MISSING, MISSING].map(str::to_owned),
-    };
-    Ok(format!(
-        "{}{}\n",
-        line([
-            "GROUP",
-            "COORDINATOR (ID)",
-            "ASSIGNMENT-STRATEGY",
-            "STATE",
-            "GROUP-EPOCH",
-            "TARGET-ASSIGNMENT-EPOCH",
-            "#MEMBERS",
-        ]),
-        line([&group.id, &coordinator, assignor, &group.state, &epoch, &target_epoch, &members])
-    ))
+    let mut columns = vec![
+        Column::fitted("GROUP", NAME_WIDTH, vec![group.id.clone()]),
+        Column::fitted("COORDINATOR (ID)", 25, vec![coordinator_label(cluster, group).await?]),
+        Column::fixed("ASSIGNMENT-STRATEGY", 20, vec![assignor.to_owned()]),
+        Column::fixed("STATE", 20, vec![group.state.clone()]),
+    ];
+    if verbose {
+        let cell = |epoch: Option<i32>| vec![epoch.map_or_else(|| MISSING.into(), |epoch| epoch.to_string())];
+        columns.push(Column::fixed("GROUP-EPOCH", 15, cell(group.epochs.map(|epochs| epochs.group))));
+        columns.push(Column::fixed("TARGET-ASSIGNMENT-EPOCH", 25, cell(group.epochs.map(|epochs| epochs.assignment))));
+    }
+    columns.push(Column::unpadded("#MEMBERS", vec![group.members.len().to_string()]));
+    Ok(paragraph(&columns))
 }

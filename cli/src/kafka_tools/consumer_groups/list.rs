@@ -5,8 +5,10 @@ use protocol::messages::list_groups::ListedGroup;
 use security::escape;
 
 use super::super::flags::{ParsedArgs, java_split};
+use super::super::table::spaced;
 use crate::admin::groups;
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::print_text;
 
 const STATES: [&str; 7] =
@@ -29,23 +31,15 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
         );
     }
     let width = found.iter().map(|group| group.group_id.chars().count()).max().unwrap_or(0).max(15) + 10;
-    let line = |name: &str, kind: &str, state: &str| {
-        let mut line = format!("{:<width$}", escape::line(name));
-        if with_type {
-            line.push_str(&format!(" {kind:<20}"));
-        }
-        if with_state {
-            line.push_str(&format!(" {state:<20}"));
-        }
-        line.push('\n');
-        line
-    };
-    let row = |group: &ListedGroup| line(&group.group_id, &capitalize(&group.group_type), &group.group_state);
-    print_text(&std::iter::once(line("GROUP", "TYPE", "STATE")).chain(found.iter().map(row)).collect::<String>())
+    let cells = |cell: fn(&ListedGroup) -> String| found.iter().map(cell).collect();
+    let mut columns = vec![Column::fixed("GROUP", width, cells(|group| group.group_id.clone()))];
+    columns.extend(with_type.then(|| Column::fixed("TYPE", 20, cells(|group| capitalize(&group.group_type)))));
+    columns.extend(with_state.then(|| Column::fixed("STATE", 20, cells(|group| group.group_state.clone()))));
+    print_text(&spaced(&columns))
 }
 
 /// Capitalizes a group type, because its case differs between broker releases.
-fn capitalize(kind: &str) -> String {
+pub(in crate::kafka_tools) fn capitalize(kind: &str) -> String {
     let (first, rest) = kind.split_at(kind.len().min(1));
     format!("{}{rest}", first.to_uppercase())
 }

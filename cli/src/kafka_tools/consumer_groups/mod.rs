@@ -10,9 +10,9 @@ use client::Cluster;
 
 pub(super) use self::delete::{delete_topic_offsets, print_deletions};
 pub(super) use self::describe::{coordinator_label, format_assignment};
-pub(super) use self::list::filter_values;
-pub(super) use self::reset::{plan_absolute_reset, plan_reset, read_file, reset_table, validate_plan};
-pub(super) use self::reset_file::{Plan, write as reset_csv};
+pub(super) use self::list::{capitalize, filter_values};
+pub(super) use self::reset::{plan_absolute_reset, plan_cells, plan_reset, read_file, reset_table, validate_plan};
+pub(super) use self::reset_file::write as reset_csv;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};

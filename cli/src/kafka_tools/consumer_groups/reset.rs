@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use client::offset_reset::{OffsetChange, Plan};
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
 use protocol::ErrorCode;
-use security::escape;
 
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
 use super::super::iso8601;
-use super::reset_file::{self, Plan};
-use super::{SCENARIOS, print_group_error, selected_groups};
+use super::super::table::{NAME_WIDTH, paragraph};
+use super::{SCENARIOS, print_group_error, reset_file, selected_groups};
 use crate::admin::{groups, offsets, partition_args};
 use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
+use crate::table::Column;
 use crate::terminal_output::{print_data, print_text};
 
 pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
@@ -67,22 +68,26 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
 }
 
 pub(in crate::kafka_tools) fn reset_table(plans: &BTreeMap<String, Plan>) -> String {
-    let partitions = || plans.values().flat_map(BTreeMap::keys);
-    let group_width = plans.keys().map(String::len).max().unwrap_or(0).max(15);
-    let topic_width = partitions().map(|topic_partition| topic_partition.topic.len()).max().unwrap_or(0).max(15);
-    let mut text =
-        format!("\n{:<group_width$} {:<topic_width$} {:<10} {}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
+    let [groups, topics, partitions, offsets] = plan_cells(plans);
+    paragraph(&[
+        // A group without a row widens the column too.
+        Column::fixed("GROUP", plans.keys().map(String::len).fold(NAME_WIDTH, usize::max), groups),
+        Column::fitted("TOPIC", NAME_WIDTH, topics),
+        Column::fixed("PARTITION", 10, partitions),
+        Column::unpadded("NEW-OFFSET", offsets),
+    ])
+}
+
+/// The groups, topics, partitions and new offsets of all rows.
+pub(in crate::kafka_tools) fn plan_cells(plans: &BTreeMap<String, Plan>) -> [Vec<String>; 4] {
+    let mut columns: [Vec<String>; 4] = Default::default();
     for (id, plan) in plans {
-        let id = escape::line(id);
-        for (topic_partition, offset) in plan {
-            text.push_str(&format!(
-                "\n{id:<group_width$} {:<topic_width$} {:<10} {offset}",
-                topic_partition.topic, topic_partition.partition
-            ));
+        for (key, offset) in plan {
+            let row = [id.clone(), key.topic.to_string(), key.partition.to_string(), offset.to_string()];
+            columns.iter_mut().zip(row).for_each(|(column, cell)| column.push(cell));
         }
     }
-    text.push('\n');
-    text
+    columns
 }
 
 /// Reads the `--from-file` CSV file. An invalid file makes this tool exit with 1, although Kafka's tool exits with 0
@@ -249,7 +254,7 @@ async fn clamp_to_log_range(cluster: &Cluster, mut plan: Plan) -> Result<Plan, F
         let (first, end) =
             (first.get(topic_partition).copied().unwrap_or(0), end.get(topic_partition).copied().unwrap_or(i64::MAX));
         let wanted = *offset;
-        *offset = wanted.min(end).max(first);
+        *offset = OffsetChange::new(topic_partition, None, wanted, first, end).to;
         if *offset != wanted {
             let (comparison, bound) = if wanted > end { ("higher", "latest") } else { ("lower", "earliest") };
             eprintln!(

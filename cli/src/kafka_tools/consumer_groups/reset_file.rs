@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
-
-/// The target offset of each partition.
-pub(in crate::kafka_tools) type Plan = BTreeMap<TopicPartition, i64>;
+use client::offset_reset::Plan;
 
 /// The accepted cell separators. Spreadsheets write semicolons in locales with a decimal comma, and tabs when copying
 /// to the clipboard.

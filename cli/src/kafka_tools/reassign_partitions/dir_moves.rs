@@ -10,7 +10,7 @@ use protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplic
 
 use super::super::flags::ParsedArgs;
 use super::super::{errors, joined, to_java_failure};
-use super::plan::PartitionAssignment;
+use super::plan::{LogDirs, PartitionAssignment};
 use crate::admin::nodes;
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_text;
@@ -18,9 +18,6 @@ use crate::terminal_output::print_text;
 const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 /// The pause before asking again for a replica that its broker has not created yet.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-
-/// A log directory for each replica, by partition and broker ID.
-pub(super) type LogDirs = BTreeMap<(TopicPartition, i32), String>;
 
 /// Where the brokers report their replicas.
 #[derive(Default)]

@@ -6,10 +6,12 @@ use client::TopicPartition;
 use serde::{Deserialize, Serialize};
 
 use super::super::joined;
-use super::dir_moves::LogDirs;
 use crate::error::{Failure, Outcome};
 use crate::json_key_check;
 use crate::terminal_output::commas;
+
+/// A log directory for each replica, by partition and broker ID.
+pub(super) type LogDirs = BTreeMap<(TopicPartition, i32), String>;
 
 /// The log directory value that lets the broker choose.
 const ANY_LOG_DIR: &str = "any";

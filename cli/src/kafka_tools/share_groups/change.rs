@@ -8,10 +8,11 @@ use protocol::ErrorCode;
 use super::super::consumer_groups::{plan_absolute_reset, print_deletions, print_group_error, reset_table};
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
-use super::show::{Column, table};
+use super::super::table::paragraph;
 use super::{all_groups, selected_groups};
 use crate::admin::{groups, partition_args, share_groups};
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::print_text;
 
 pub(super) async fn delete_groups(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
@@ -52,7 +53,7 @@ pub(super) async fn delete_offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Ou
         Err(error) => return Err(error.into()),
     };
     let (topics, statuses) = statuses.into_iter().unzip();
-    print_text(&table(&[Column("TOPIC", 15, topics), Column("STATUS", 0, statuses)]))
+    print_text(&paragraph(&[Column::fitted("TOPIC", 15, topics), Column::unpadded("STATUS", statuses)]))
 }
 
 pub(super) async fn reset_offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {

@@ -6,13 +6,12 @@ mod show;
 use client::{ClientError, Cluster};
 use protocol::messages::list_groups::ListedGroup;
 
-pub(super) use self::show::{Column, NAME_WIDTH, table};
 use super::consumer_groups::print_group_error;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::groups;
-use crate::admin::share_groups::SHARE;
+use crate::admin::groups::SHARE;
 use crate::error::{Failure, Outcome};
 
 /// The options that select the target of `--reset-offsets`.

@@ -2,19 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::offset_reset::Plan;
 use client::{ClientError, Cluster, TopicPartition, fetch_committed};
 use protocol::ErrorCode;
-use security::escape;
 
 use super::super::consumer_groups::{
-    Plan, delete_topic_offsets, plan_reset, print_deletions, print_group_error, read_file, reset_csv, validate_plan,
+    delete_topic_offsets, plan_cells, plan_reset, print_deletions, print_group_error, read_file, reset_csv,
+    validate_plan,
 };
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
+use super::super::table::paragraph;
 use super::selected_groups;
 use crate::admin::streams_groups::{self, StreamsGroup};
 use crate::admin::{groups, partition_args, topics};
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::{print_data, print_line, print_text};
 
 /// The endings of the names that Kafka Streams gives to changelog, repartition and foreign-key join topics.
@@ -164,16 +167,16 @@ async fn committed_sources(cluster: &Cluster, id: &str) -> Result<Vec<TopicParti
 }
 
 fn reset_table(plans: &BTreeMap<String, Plan>) -> String {
-    let line = |[group, topic, partition, offset]: [&str; 4]| {
-        format!("\n{:<30} {topic:<30} {partition:<10} {offset:<15}", escape::line(group))
-    };
-    let mut text = if plans.is_empty() { String::new() } else { line(["GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"]) };
-    for (id, plan) in plans {
-        text.extend(
-            plan.iter().map(|(key, offset)| line([id, &key.topic, &key.partition.to_string(), &offset.to_string()])),
-        );
+    if plans.is_empty() {
+        return "\n".to_owned();
     }
-    text + "\n"
+    let [groups, topics, partitions, offsets] = plan_cells(plans);
+    paragraph(&[
+        Column::fixed("GROUP", 30, groups),
+        Column::fixed("TOPIC", 30, topics),
+        Column::fixed("PARTITION", 10, partitions),
+        Column::fixed("NEW-OFFSET", 15, offsets),
+    ])
 }
 
 pub(super) async fn delete_offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {

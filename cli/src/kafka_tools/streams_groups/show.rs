@@ -6,17 +6,18 @@ use security::escape;
 
 use super::super::consumer_groups::{coordinator_label, filter_values, print_group_error};
 use super::super::flags::ParsedArgs;
-use super::super::share_groups::{Column, NAME_WIDTH, table};
+use super::super::table::{NAME_WIDTH, spaced};
 use super::{all_groups, selected_groups};
 use crate::admin::groups::Group;
 use crate::admin::streams_groups;
 use crate::error::{Failure, Outcome};
+use crate::table::Column;
 use crate::terminal_output::print_text;
 
 const STATES: [&str; 6] = ["Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady"];
 
 fn print_table(columns: &[Column]) -> Outcome {
-    print_text(table(columns).trim_start())
+    print_text(&spaced(columns))
 }
 
 pub(super) async fn list(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
@@ -25,7 +26,7 @@ pub(super) async fn list(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     found.retain(|group| states.is_empty() || states.contains(&group.group_state.to_lowercase()));
     let (ids, states): (Vec<_>, Vec<_>) = found.into_iter().map(|group| (group.group_id, group.group_state)).unzip();
     match parsed.has("state") {
-        true => print_table(&[Column("GROUP", NAME_WIDTH, ids), Column("STATE", 0, states)]),
+        true => print_table(&[Column::fitted("GROUP", NAME_WIDTH, ids), Column::unpadded("STATE", states)]),
         false => print_text(&ids.iter().map(|id| format!("{}\n", escape::line(id))).collect::<String>()),
     }
 }
@@ -60,41 +61,41 @@ pub(super) async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome 
 async fn state_columns(cluster: &Cluster, group: &Group, verbose: bool) -> Result<Vec<Column>, ClientError> {
     let coordinator = coordinator_label(cluster, group).await?.replace("  ", " ");
     let mut columns = vec![
-        Column("GROUP", NAME_WIDTH, vec![group.id.clone()]),
-        Column("COORDINATOR (ID)", 25, vec![coordinator]),
-        Column("ASSIGNOR", 15, vec![group.assignor.clone()]),
-        Column("STATE", 25, vec![group.state.clone()]),
+        Column::fitted("GROUP", NAME_WIDTH, vec![group.id.clone()]),
+        Column::fitted("COORDINATOR (ID)", 25, vec![coordinator]),
+        Column::fitted("ASSIGNOR", 15, vec![group.assignor.clone()]),
+        Column::fitted("STATE", 25, vec![group.state.clone()]),
     ];
     if let Some(epochs) = group.epochs.filter(|_| verbose) {
-        columns.push(Column("GROUP-EPOCH", 15, vec![epochs.group.to_string()]));
-        columns.push(Column("TARGET-ASSIGNMENT-EPOCH", 25, vec![epochs.assignment.to_string()]));
+        columns.push(Column::fitted("GROUP-EPOCH", 15, vec![epochs.group.to_string()]));
+        columns.push(Column::fitted("TARGET-ASSIGNMENT-EPOCH", 25, vec![epochs.assignment.to_string()]));
     }
-    columns.push(Column("#MEMBERS", 0, vec![group.members.len().to_string()]));
+    columns.push(Column::unpadded("#MEMBERS", vec![group.members.len().to_string()]));
     Ok(columns)
 }
 
 fn member_columns(group: &DescribedGroup, verbose: bool) -> Vec<Column> {
     let cells = |cell: &dyn Fn(&Member) -> String| group.members.iter().map(cell).collect();
-    let mut columns = vec![Column("GROUP", NAME_WIDTH, cells(&|_| group.group_id.clone()))];
+    let mut columns = vec![Column::fitted("GROUP", NAME_WIDTH, cells(&|_| group.group_id.clone()))];
     if verbose {
         let topology_epoch = group.topology.as_ref().map_or(-1, |topology| topology.epoch);
-        columns.push(Column("TARGET-ASSIGNMENT-EPOCH", 25, cells(&|_| group.assignment_epoch.to_string())));
+        columns.push(Column::fitted("TARGET-ASSIGNMENT-EPOCH", 25, cells(&|_| group.assignment_epoch.to_string())));
         // Kafka's tool has no separator after this column of 15 characters.
-        columns.push(Column("TOPOLOGY-EPOCH", 14, cells(&|_| topology_epoch.to_string())));
+        columns.push(Column::fitted("TOPOLOGY-EPOCH", 14, cells(&|_| topology_epoch.to_string())));
     }
-    columns.push(Column("MEMBER", NAME_WIDTH, cells(&|member| member.member_id.clone())));
+    columns.push(Column::fitted("MEMBER", NAME_WIDTH, cells(&|member| member.member_id.clone())));
     if verbose {
         let protocol = |member: &Member| if member.is_classic { "classic" } else { "streams" }.to_owned();
-        columns.push(Column("MEMBER-PROTOCOL", 15, cells(&protocol)));
-        columns.push(Column("MEMBER-EPOCH", 15, cells(&|member| member.member_epoch.to_string())));
+        columns.push(Column::fitted("MEMBER-PROTOCOL", 15, cells(&protocol)));
+        columns.push(Column::fitted("MEMBER-EPOCH", 15, cells(&|member| member.member_epoch.to_string())));
     }
-    columns.push(Column("PROCESS", NAME_WIDTH, cells(&|member| member.process_id.clone())));
-    columns.push(Column("CLIENT-ID", NAME_WIDTH, cells(&|member| member.client_id.clone())));
+    columns.push(Column::fitted("PROCESS", NAME_WIDTH, cells(&|member| member.process_id.clone())));
+    columns.push(Column::fitted("CLIENT-ID", NAME_WIDTH, cells(&|member| member.client_id.clone())));
     let tasks = |member: &Member| {
         let target = if verbose { format_tasks(&member.target_assignment, "TARGET-") } else { String::new() };
         format_tasks(&member.assignment, "") + &target
     };
-    columns.push(Column("ASSIGNMENTS", 0, cells(&tasks)));
+    columns.push(Column::unpadded("ASSIGNMENTS", cells(&tasks)));
     columns
 }
 
@@ -126,23 +127,19 @@ async fn offset_columns(cluster: &Cluster, group: &Group, verbose: bool) -> Resu
     };
     let offset = |key: &TopicPartition| committed.get(key).map(|committed| committed.offset);
     let mut columns = vec![
-        Column("GROUP", NAME_WIDTH, vec![group.id.clone(); partitions.len()]),
-        Column("TOPIC", NAME_WIDTH, partitions.iter().map(|key| key.topic.to_string()).collect()),
-        Column("PARTITION", 10, numbers(&|key| Some(key.partition.into()))),
+        Column::fitted("GROUP", NAME_WIDTH, vec![group.id.clone(); partitions.len()]),
+        Column::fitted("TOPIC", NAME_WIDTH, partitions.iter().map(|key| key.topic.to_string()).collect()),
+        Column::fitted("PARTITION", 10, numbers(&|key| Some(key.partition.into()))),
     ];
     if verbose {
         let epoch =
             |key: &TopicPartition| Some(i64::from(committed.get(key)?.leader_epoch)).filter(|epoch| *epoch >= 0);
-        columns.push(Column("CURRENT-OFFSET", 15, numbers(&offset)));
-        columns.push(Column("LEADER-EPOCH", 15, numbers(&epoch)));
-        columns.push(Column("LOG-END-OFFSET", 15, numbers(&|key| ends.get(key).copied())));
+        columns.push(Column::fitted("CURRENT-OFFSET", 15, numbers(&offset)));
+        columns.push(Column::fitted("LEADER-EPOCH", 15, numbers(&epoch)));
+        columns.push(Column::fitted("LOG-END-OFFSET", 15, numbers(&|key| ends.get(key).copied())));
     }
     let lag = |key: &TopicPartition| Some(ends.get(key)? - offset(key).or(starts.get(key).copied())?);
-    let mut lags: Vec<String> = numbers(&lag);
-    if verbose {
-        // Kafka's tool pads the last column of this table only.
-        lags = lags.iter().map(|lag| format!("{lag:<15}")).collect();
-    }
-    columns.push(Column(if verbose { "OFFSET-LAG     " } else { "OFFSET-LAG" }, 0, lags));
+    // Kafka's tool pads the last column of this table only.
+    columns.push(Column::fixed("OFFSET-LAG", if verbose { 15 } else { 0 }, numbers(&lag)));
     Ok(columns)
 }

@@ -8,7 +8,7 @@ use protocol::ErrorCode;
 use protocol::messages::ListTransactionsRequest;
 
 use super::super::flags::ParsedArgs;
-use super::super::table::table;
+use super::super::table::tabbed;
 use super::{connect, number, pending_partitions, with_context};
 use crate::admin::transactions::{self, ANY_DURATION, ProducerState};
 use crate::clock::now_ms;
@@ -184,7 +184,7 @@ fn format_table(hanging: &[Candidate], now_ms: i64) -> String {
         ]
     };
     let rows: Vec<_> = std::iter::once(columns.map(str::to_owned)).chain(hanging.iter().map(row)).collect();
-    table(&rows)
+    tabbed(&rows)
 }
 
 #[cfg(test)]

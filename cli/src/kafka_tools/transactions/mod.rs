@@ -11,7 +11,7 @@ use client::TopicPartition;
 use protocol::messages::ListTransactionsRequest;
 
 use super::flags::{Flag, ParsedArgs, value};
-use super::table::table;
+use super::table::tabbed;
 use super::{COMMAND_CONFIG, connect, joined, subcommand};
 use crate::admin::transactions::{self, ANY_DURATION, TransactionDescription};
 use crate::clock::now_ms;
@@ -129,7 +129,7 @@ async fn list(parsed: &ParsedArgs) -> Outcome {
     rows.extend(listed.into_iter().map(|(coordinator, listing)| {
         [listing.transactional_id, coordinator.to_string(), listing.producer_id.to_string(), listing.transaction_state]
     }));
-    print_text(&table(&rows))
+    print_text(&tabbed(&rows))
 }
 
 async fn describe(parsed: &ParsedArgs) -> Outcome {
@@ -168,7 +168,7 @@ fn format_description(coordinator: i32, described: &TransactionDescription, now_
         duration,
         joined(pending_partitions(described), ","),
     ];
-    table(&[columns.map(str::to_owned), row])
+    tabbed(&[columns.map(str::to_owned), row])
 }
 
 /// Returns the partitions that still need a transaction marker.

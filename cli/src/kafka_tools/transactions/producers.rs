@@ -1,7 +1,7 @@
 //! `kafka-transactions describe-producers`.
 
 use super::super::flags::ParsedArgs;
-use super::super::table::table;
+use super::super::table::tabbed;
 use super::{NONE, connect, number, topic_partition, with_context};
 use crate::admin::transactions::{self, ProducerState};
 use crate::error::Outcome;
@@ -42,7 +42,7 @@ fn format_table(producers: &[ProducerState]) -> String {
         ]
     };
     let rows: Vec<_> = std::iter::once(columns.map(str::to_owned)).chain(producers.iter().map(row)).collect();
-    table(&rows)
+    tabbed(&rows)
 }
 
 #[cfg(test)]

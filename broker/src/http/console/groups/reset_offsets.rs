@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protocol::ErrorCode;
-use protocol::messages::OffsetCommitRequest;
-use protocol::messages::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
-};
-use protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use serde::{Deserialize, Serialize};
+use client::TopicPartition;
+use client::offset_reset::{self, OffsetChange, Plan};
+use protocol::{ErrorCode, Uuid};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use state::cluster::Topic;
 
@@ -47,19 +44,6 @@ enum ResetTarget {
     By(i64),
 }
 
-/// The offset change for one partition.
-#[derive(Serialize)]
-struct OffsetChange {
-    topic: Arc<str>,
-    partition: i32,
-    from: Option<i64>,
-    to: i64,
-    /// The number of records that the group will read again; `skipped` is the number that it will skip. Both are `None`
-    /// if there was no committed offset.
-    again: Option<i64>,
-    skipped: Option<i64>,
-}
-
 pub(in super::super) async fn reset_offsets(
     session: &ConsoleSession,
     id: &str,
@@ -92,15 +76,17 @@ pub(in super::super) async fn reset_offsets(
     }
     match reset.dry_run {
         true => {}
-        false if is_share_group => share::reset_offsets(session, coordinator, id, share_topics(&changes)).await?,
-        false => commit(session, coordinator, id, &changes).await?,
+        false if is_share_group => {
+            share::reset_offsets(session, coordinator, id, &offset_reset::plan(&changes)).await?
+        }
+        false => commit(session, coordinator, id, &offset_reset::plan(&changes)).await?,
     }
     let sum = |count: fn(&OffsetChange) -> Option<i64>| changes.iter().filter_map(count).sum::<i64>();
     Ok(json!({
         "id": id,
         "dry_run": reset.dry_run,
         "members": members,
-        "again": sum(|change| change.again),
+        "again": sum(|change| change.replayed),
         "skipped": sum(|change| change.skipped),
         "partitions": changes,
     }))
@@ -147,54 +133,18 @@ async fn plan(
                 ResetTarget::SinceMs(_) => Some(offset_for(&since, partition).ok_or_else(offline)?.min(end)),
                 ResetTarget::By(count) => from.map(|from| from.saturating_add(count)),
             };
-            changes.extend(to.map(|to| OffsetChange::new(&topic.name, partition, from, to, first, end)));
+            let key = TopicPartition::new(Arc::clone(&topic.name), partition);
+            changes.extend(to.map(|to| OffsetChange::new(&key, from, to, first, end)));
         }
     }
     Ok(changes)
 }
 
-impl OffsetChange {
-    /// Builds the change, clamping the target offset between the log start and end offsets.
-    fn new(topic: &Arc<str>, partition: i32, from: Option<i64>, to: i64, first: i64, end: i64) -> OffsetChange {
-        let to = to.min(end).max(first);
-        let forward = from.map(|from| to - from.min(end).max(first));
-        let (again, skipped) = (forward.map(|count| (-count).max(0)), forward.map(|count| count.max(0)));
-        OffsetChange { topic: Arc::clone(topic), partition, from, to, again, skipped }
+async fn commit(session: &ConsoleSession, coordinator: i32, id: &str, plan: &Plan) -> Result<(), ApiError> {
+    let (image, mut request) = (session.image(), offset_reset::commit_request(id, plan));
+    for topic in &mut request.topics {
+        topic.topic_id = image.topic(&topic.name).map_or(Uuid::ZERO, |topic| topic.id);
     }
-}
-
-fn share_topics(changes: &[OffsetChange]) -> Vec<AlterShareGroupOffsetsRequestTopic> {
-    let partition = |change: &OffsetChange| AlterShareGroupOffsetsRequestPartition {
-        partition_index: change.partition,
-        start_offset: change.to,
-    };
-    let topic = |changes: &[OffsetChange]| AlterShareGroupOffsetsRequestTopic {
-        topic_name: changes[0].topic.to_string(),
-        partitions: changes.iter().map(partition).collect(),
-    };
-    changes.chunk_by(|a, b| a.topic == b.topic).map(topic).collect()
-}
-
-async fn commit(
-    session: &ConsoleSession,
-    coordinator: i32,
-    id: &str,
-    changes: &[OffsetChange],
-) -> Result<(), ApiError> {
-    let image = session.image();
-    let change = |change: &OffsetChange| OffsetCommitRequestPartition {
-        partition_index: change.partition,
-        committed_offset: change.to,
-        committed_metadata: Some(String::new()),
-        ..Default::default()
-    };
-    let topic = |changes: &[OffsetChange]| OffsetCommitRequestTopic {
-        name: changes[0].topic.to_string(),
-        topic_id: image.topic(&changes[0].topic).map_or(protocol::Uuid::ZERO, |topic| topic.id),
-        partitions: changes.iter().map(change).collect(),
-    };
-    let topics = changes.chunk_by(|a, b| a.topic == b.topic).map(topic).collect();
-    let request = OffsetCommitRequest { group_id: id.to_owned(), topics, ..Default::default() };
     let response = session.send_to(coordinator, &request).await?;
     let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
     match codes.into_iter().find(|code| *code != ErrorCode::NONE) {
@@ -206,18 +156,6 @@ async fn commit(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn reset_is_clamped_to_the_log_and_counts_existing_records() {
-        let outcome = |from, to| {
-            let change = OffsetChange::new(&"t".into(), 0, from, to, 10, 20);
-            (change.to, change.again, change.skipped)
-        };
-        assert_eq!(outcome(Some(15), 12), (12, Some(3), Some(0)));
-        assert_eq!(outcome(Some(15), 99), (20, Some(0), Some(5)));
-        assert_eq!(outcome(Some(2), 0), (10, Some(0), Some(0)), "records deleted by retention are not counted");
-        assert_eq!(outcome(None, 20), (20, None, None));
-    }
 
     #[test]
     fn reset_target_is_a_keyword_or_a_single_named_number() {

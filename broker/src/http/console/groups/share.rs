@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use protocol::messages::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic,
-};
+use client::offset_reset::{Plan, share_request};
 use protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };
@@ -84,10 +82,9 @@ pub(super) async fn reset_offsets(
     session: &ConsoleSession,
     coordinator: i32,
     id: &str,
-    topics: Vec<AlterShareGroupOffsetsRequestTopic>,
+    plan: &Plan,
 ) -> Result<(), ApiError> {
-    let response =
-        session.send_to(coordinator, &AlterShareGroupOffsetsRequest { group_id: id.to_owned(), topics }).await?;
+    let response = session.send_to(coordinator, &share_request(id, plan)).await?;
     check(id, response.error_code)?;
     response.responses.iter().flat_map(|topic| &topic.partitions).try_for_each(|found| check(id, found.error_code))
 }
