@@ -9,6 +9,7 @@ use hyper::{Request, Response};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
+use crate::http_url::without_credentials;
 use crate::proxy_selection::proxy_for;
 use crate::socket::{DeadlineSocket, connect};
 use crate::{Authorization, HttpError, HttpProxy, HttpUrl, blocking};
@@ -180,7 +181,7 @@ impl Client {
 
 /// Escapes and truncates a `Location` header for an error message, because the header is untrusted input.
 fn printable_location(location: &HeaderValue) -> String {
-    let location = String::from_utf8_lossy(location.as_bytes());
+    let location = without_credentials(&String::from_utf8_lossy(location.as_bytes()));
     let shown: String = location.chars().take(LOCATION_MAX_CHARS).collect();
     format!("{}{}", shown.escape_debug(), if shown.len() < location.len() { "…" } else { "" })
 }

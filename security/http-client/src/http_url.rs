@@ -1,5 +1,6 @@
 //! Parsing and resolution of http and https URLs.
 
+use hyper::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use url::{Position, Url};
 
@@ -30,30 +31,32 @@ impl HttpUrl {
     pub fn parse(key: &str, url: &str) -> Result<HttpUrl, String> {
         let url = url.trim();
         let invalid = |problem: &str| format!("{key}: {problem}; use https://HOST/PATH");
-        // The parser would accept a URL without the two slashes, and would drop or encode invalid characters.
-        if !url.contains("://") {
-            return Err(invalid("not a valid URL"));
-        }
         if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(invalid("the URL contains invalid characters"));
         }
-        let parsed = Url::parse(url).map_err(|error| invalid(&format!("not a valid URL ({error})")))?;
-        HttpUrl::new(&parsed, url).map_err(invalid)
-    }
-
-    fn new(url: &Url, text: &str) -> Result<HttpUrl, &'static str> {
-        let (is_tls, default_port) = match url.scheme() {
+        // `Url` follows the rules of browsers, which repair malformed URLs and reject hosts such as `app.web.1`.
+        let uri: Uri = url.parse().map_err(|_| invalid("not a valid URL"))?;
+        let (scheme, authority) = uri.scheme_str().zip(uri.authority()).ok_or_else(|| invalid("not a valid URL"))?;
+        let (is_tls, default_port) = match scheme {
             "https" => (true, 443),
             "http" => (false, 80),
-            _ => return Err("the URL scheme must be https or http"),
+            _ => return Err(invalid("the URL scheme must be https or http")),
         };
-        if !url.username().is_empty() || url.password().is_some() {
-            return Err("the URL must not contain credentials");
+        if authority.as_str().contains('@') {
+            return Err(invalid("the URL must not contain credentials"));
         }
-        let host = url.host_str().ok_or("the URL has no host")?.trim_matches(['[', ']']).to_owned();
-        let (port, target) =
-            (url.port().unwrap_or(default_port), url[Position::BeforePath..Position::AfterQuery].into());
-        Ok(HttpUrl { is_tls, host, port, target, text: text.to_owned(), proxy: None })
+        let port = authority.port_u16();
+        if port.is_none() && authority.as_str() != authority.host() {
+            return Err(invalid("the URL has an invalid port"));
+        }
+        let host = authority.host().trim_matches(['[', ']']).to_owned();
+        if host.is_empty() {
+            return Err(invalid("the URL has no host"));
+        }
+        let target = uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
+        // What looks like a port may be the start of a password with a slash in it.
+        let text = if port.is_some() { without_credentials(url) } else { url.to_owned() };
+        Ok(HttpUrl { is_tls, host, port: port.unwrap_or(default_port), target, text, proxy: None })
     }
 
     /// Appends `target` to this URL's path.
@@ -70,14 +73,26 @@ impl HttpUrl {
             false => format!("%{byte:02X}"),
         };
         let reference: String = location.iter().map(encode).collect();
-        let url = Url::parse(&format!("{}{}", self.origin(), self.target)).ok()?.join(&reference).ok()?;
-        let next = HttpUrl::new(&url, &url[..Position::AfterQuery]).ok().filter(|next| next.is_tls || !self.is_tls)?;
+        let has_scheme = reference.split(['/', '?', '#']).next().is_some_and(|first| first.contains(':'));
+        let parse = |url: &str| HttpUrl::parse("Location", url).ok().filter(|next| next.is_tls || !self.is_tls);
+        let (base, relative) = match reference.as_str() {
+            absolute if has_scheme => (parse(absolute)?, ""),
+            absolute if absolute.starts_with("//") => (parse(&format!("{}:{absolute}", self.scheme()))?, ""),
+            relative => (self.clone(), relative),
+        };
+        // Only the path and query of the result are used.
+        let resolved = Url::parse(&format!("http://host{}", base.target)).ok()?.join(relative).ok()?;
+        let next = parse(&format!("{}{}", base.origin(), &resolved[Position::BeforePath..Position::AfterQuery]))?;
         Some(HttpUrl { proxy: self.proxy.clone(), ..next })
     }
 
     /// Scheme, host and port. Credentials are valid for one origin only.
     pub(crate) fn origin(&self) -> String {
-        format!("{}://{}", if self.is_tls { "https" } else { "http" }, self.authority())
+        format!("{}://{}", self.scheme(), self.authority().to_ascii_lowercase())
+    }
+
+    fn scheme(&self) -> &'static str {
+        if self.is_tls { "https" } else { "http" }
     }
 
     /// The host in URL form, with brackets around an IPv6 address.
@@ -91,6 +106,12 @@ impl HttpUrl {
         let is_default_port = self.port == if self.is_tls { 443 } else { 80 };
         if is_default_port { host } else { format!("{host}:{}", self.port) }
     }
+}
+
+/// Hides whatever may be a user name and password in `url`, for messages.
+pub(crate) fn without_credentials(url: &str) -> String {
+    let parts = url.split_once("//").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)));
+    parts.map_or_else(|| url.to_owned(), |(scheme, rest)| format!("{scheme}//…@{rest}"))
 }
 
 /// Percent-encodes a name for use in a path or a query.
@@ -116,13 +137,38 @@ mod tests {
     }
 
     #[test]
+    fn hosts_and_paths_are_taken_as_written() {
+        for (url, host, target) in [
+            ("http://app.web.1:8081/a/../b", "app.web.1", "/a/../b"),
+            ("HTTP://My_Host?a='b'", "My_Host", "/?a='b'"),
+            ("http://[fe80::1%1]:8081", "fe80::1%1", "/"),
+            ("https://keys/jwk/robot@example.org", "keys", "/jwk/robot@example.org"),
+        ] {
+            let parsed = HttpUrl::parse("k", url).unwrap();
+            assert_eq!((&*parsed.host, &*parsed.target, &*parsed.text), (host, target, url));
+        }
+    }
+
+    #[test]
+    fn password_is_never_shown_and_a_malformed_url_is_not_repaired() {
+        for url in
+            ["http://u:secret@a", "http://u:/secret@a", "http://u:1\\secret@a", "http://u:secret/x@a", "http:///a"]
+        {
+            assert!(!HttpUrl::parse("k", url).unwrap_err().contains("secret"), "{url}");
+        }
+        assert_eq!(HttpUrl::parse("k", "http://u:1/secret@a/b").unwrap().text, "http://…@a/b");
+    }
+
+    #[test]
     fn redirects_resolve_against_the_current_url() {
         let base = HttpUrl::parse("k", "https://a:8443/b/c?q").unwrap();
         let resolve = |location: &str| base.resolve(location.as_bytes()).map(|base| base.text);
         for (location, expected) in [
             ("/c?d", "https://a:8443/c?d"),
             ("https://e/f", "https://e/f"),
+            ("//e.1/f/../g", "https://e.1/g"),
             ("//e/f", "https://e/f"),
+            ("/\\e/f", "https://a:8443/f"),
             ("d", "https://a:8443/b/d"),
             ("./d/?u=http://x/../y#z", "https://a:8443/b/d/?u=http://x/../y"),
             ("../../../d", "https://a:8443/d"),

@@ -80,6 +80,7 @@ fn valid_responses_are_parsed_and_malformed_or_oversized_ones_fail() {
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc".into(), Err("the response is truncated")),
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".into(), Err("invalid chunked encoding")),
         ("HTTP/1.1 302 Found\r\nLocation: https://elsewhere/\r\n\r\n".into(), Err("redirected to https://elsewhere/")),
+        ("HTTP/1.1 302 Found\r\nLocation: http://u:secret@e/\r\n\r\n".into(), Err("redirected to http://…@e/")),
         ("SSH-2.0-x\r\n".into(), Err("the response is not valid HTTP")),
         (String::new(), Err("the response is not valid HTTP")),
         (long, Err("the response is truncated or exceeds")),
