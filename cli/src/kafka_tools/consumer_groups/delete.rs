@@ -2,6 +2,7 @@
 
 use client::Cluster;
 use protocol::ErrorCode;
+use security::escape;
 
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
@@ -91,7 +92,7 @@ pub(in crate::kafka_tools) async fn delete_topic_offsets(cluster: &Cluster, id: 
         }
     }
     match error_code {
-        None => print_text(&format!("Request succeeded for deleting offsets from group {id}.\n"))?,
+        None => print_text(&format!("Request succeeded for deleting offsets from group {}.\n", escape::line(id)))?,
         Some(
             code @ (ErrorCode::INVALID_GROUP_ID
             | ErrorCode::GROUP_ID_NOT_FOUND
