@@ -6,7 +6,7 @@ drive() {
   shift 3
   rm -rf "$scratch"
   mkdir -p "$scratch/classes"
-  javac -nowarn -Xlint:none -proc:none -d "$scratch/classes" -cp "$jars" "$here"/src/*.java "$here"/../killed/*.java
+  javac -J-XX:TieredStopAtLevel=1 -nowarn -Xlint:none -proc:none -d "$scratch/classes" -cp "$jars" "$here"/src/*.java "$here"/../killed/*.java
   coproc driver { java -Xmx256m -XX:TieredStopAtLevel=1 -cp "$scratch/classes:$jars" "$class" "$broker" "$scratch" "$@" \
     2>"$scratch/driver.log"; }
   pid=$driver_PID
