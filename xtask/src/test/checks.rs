@@ -81,6 +81,9 @@ const STALLED_FSYNC_TEST: &str = "stalled_fsync_does_not_delay_reads_or_memory_o
 const REPEATED_KILLS_TEST: &str = "repeated_kills_lose_no_acknowledged_data";
 const TRANSACTION_KILLS_TEST: &str = "exactly_once_holds_when_killed_in_every_transaction_phase";
 
+/// The tests of the memory limit, which depends on how the binary is built. They run on the client suites' binary.
+const LIMITS_TARGETS: &str = "--test=lim*";
+
 /// A check is killed after this multiple of its budget.
 const TIMEOUT_BUDGET_FACTOR: u32 = 4;
 
@@ -157,8 +160,10 @@ const CHECKS: &[CheckSpec] = &[
             "--locked",
             "--workspace",
             "--no-fail-fast",
-            "--test",
-            "*",
+            // Every target except `LIMITS_TARGETS`. A pattern can exclude only single characters.
+            "--test=[!l]*",
+            "--test=l[!i]*",
+            "--test=li[!m]*",
             "--",
             "--skip",
             STALLED_FSYNC_TEST,
@@ -359,6 +364,7 @@ pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String
         let clients = clients(&broker)?;
         let is_due = |check: &Check| check.long_only_reason.is_none() || tier == Tier::Long || !wanted.is_empty();
         checks.extend(clients.into_iter().filter(is_due));
+        checks.push(limits(&broker));
     }
     if !wanted.is_empty() {
         let is_wanted = |check: &Check| wanted.iter().any(|word| matches_name(&check.name, word));
@@ -394,6 +400,12 @@ fn broker(is_full_run: bool) -> BrokerBinary {
         schedule: Schedule::Default,
     };
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
+}
+
+fn limits(broker: &BrokerBinary) -> Check {
+    // Cargo sets this variable itself, so only a runner can replace it.
+    let runner = format!("target.'cfg(all())'.runner=['env','CARGO_BIN_EXE_ottla={}']", broker.program);
+    Check { lane: Lane::Client, ..cargo_test("limits", &["--config", &runner, "--workspace", LIMITS_TARGETS]) }
 }
 
 /// A check that runs the tests that `selection` gives to `cargo test`, except those that must run alone.
@@ -525,6 +537,7 @@ mod tests {
         assert!(names(Tier::Long, &[]).contains(&"clients/three".to_owned()));
         assert_eq!(names(Tier::Standard, &["mutants"]), ["mutants"]);
         assert_eq!(names(Tier::Standard, &["kcat"]), [BUILD, "clients/kcat"]);
+        assert_eq!(names(Tier::Standard, &["limits"]), [BUILD, "limits"]);
         assert_eq!(names(Tier::Quick, &[]), ["fmt", "tidy", "clippy", "unit"]);
     }
 }

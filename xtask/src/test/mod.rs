@@ -82,7 +82,8 @@ fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult>
 }
 
 /// Runs the `shared` checks and the client suites, at most two at a time, because more cause timeouts on a small
-/// machine. The `low_priority` checks run alongside them, starting with the build that the client suites need.
+/// machine. The build that the client suites need runs alongside the `shared` checks. The other `low_priority` checks
+/// start after those, and so use the core that the build's last crate leaves idle.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Check>) -> Vec<CheckResult> {
     let (build, low_priority): (Vec<_>, Vec<_>) =
         low_priority.into_iter().partition(|check| check.name == checks::BUILD);
@@ -96,13 +97,15 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Chec
         })
     };
     std::thread::scope(|scope| {
-        let lanes = [
-            scope.spawn(|| shared.into_iter().map(run_one).chain(run_clients()).collect::<Vec<_>>()),
-            scope.spawn(|| run_clients().collect()),
-        ];
-        let mut results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
-        let has_failed = |result: &CheckResult| matches!(result.verdict, Verdict::Failed | Verdict::Killed);
-        build_failed.get_or_init(|| results.iter().any(has_failed));
+        let built = scope.spawn(|| {
+            let results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
+            let has_failed = |result: &CheckResult| matches!(result.verdict, Verdict::Failed | Verdict::Killed);
+            build_failed.get_or_init(|| results.iter().any(has_failed));
+            results
+        });
+        let first_clients = scope.spawn(|| run_clients().collect());
+        let mut results: Vec<CheckResult> = shared.into_iter().map(run_one).collect();
+        let lanes = [built, first_clients, scope.spawn(|| run_clients().collect())];
         results.extend(low_priority.into_iter().map(run_one));
         results.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_else(|panic| resume_unwind(panic))));
         results

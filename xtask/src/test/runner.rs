@@ -1,6 +1,6 @@
 //! Runs one check with a timeout, logs its output and parses its test counts.
 
-use super::checks::{Check, Lane};
+use super::checks::{BUILD, Check, Lane};
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use crate::process::{is_installed, remove_package_variables, wait};
@@ -54,7 +54,8 @@ fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
     let mut command = Command::new(&program);
     if check.lane == Lane::LowPriority {
         command = Command::new("nice");
-        command.args(["-n", "19"]).arg(&program);
+        // The client suites wait for the build, so it goes before the others.
+        command.args(["-n", if check.name == BUILD { "14" } else { "19" }]).arg(&program);
     }
     command.args(args).envs(check.env.iter().map(|(key, value)| (key, value))).current_dir(paths::root());
     // Do not pass the C build flags that Cargo sets for this workspace on to scripts.
@@ -132,7 +133,7 @@ fn reproduce_command(check: &Check) -> String {
     if check.is_client() {
         return format!("cargo xtask test {}", check.name);
     }
-    let quoted = check.command.iter().map(|word| if word == "*" { "'*'" } else { word.as_str() });
+    let quoted = check.command.iter().map(|word| if word.contains('*') { format!("'{word}'") } else { word.clone() });
     quoted.collect::<Vec<_>>().join(" ")
 }
 
