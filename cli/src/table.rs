@@ -4,7 +4,7 @@ use std::fmt;
 
 use security::escape;
 
-/// A column of a table. Its cells are escaped when it is formatted.
+/// A column of a table. It holds its cells escaped, so that its width counts the characters that are printed.
 pub(crate) struct Column {
     /// The heading, followed by the cells.
     texts: Vec<String>,
