@@ -21,7 +21,7 @@ use crate::types::Member;
 
 /// The timeout for one connection attempt that checks whether a member is alive. A live member on a working network
 /// responds sooner.
-const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 /// The maximum number of connection attempts to a member. Several may be needed, because an exiting process may still
 /// accept connections and then reset them.
 const PROBES_MAX: usize = 20;

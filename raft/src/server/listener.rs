@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::time::Instant;
 
 use super::address_authn::{self, AddressChecks};
 use super::dispatch;
@@ -218,8 +219,10 @@ async fn serve(
 ) {
     let node = &listener.node;
     let budget = listener.unauthenticated_limits.as_ref().map(|limits| &limits.request_bytes);
+    let (opened, mut has_requests) = (Instant::now(), false);
     let served = async {
         while let Some(message) = framed.receive_within(MAX_RECORD_BYTES, budget).await? {
+            has_requests = true;
             let request: Request = node.connections.decode(&peer, REQUEST, message)?;
             // Wake a standalone node in `wait_for_joiner`. A peer with a log is not joining: it is looking for the member
             // that this node was before it lost its data.
@@ -244,5 +247,8 @@ async fn serve(
             }
         }
     }
-    failure_detector::on_disconnect(node, &peer).await;
+    // A peer closes its probe at once if it has enough idle connections. Probing back would make it probe again, forever.
+    if has_requests || opened.elapsed() > failure_detector::PROBE_TIMEOUT {
+        failure_detector::on_disconnect(node, &peer).await;
+    }
 }
