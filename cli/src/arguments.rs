@@ -1,5 +1,6 @@
 //! Declares and parses the command line.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
@@ -104,7 +105,12 @@ pub(crate) enum NativeCommand {
 
 /// Parses the command line of this process. Exits after printing help, or with code 2 after a usage error.
 pub fn parse() -> Invocation {
-    let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    parse_from(std::env::args_os().collect())
+}
+
+/// Like [`parse`], for these arguments, of which the first is the program's name.
+pub fn parse_from(arguments: Vec<OsString>) -> Invocation {
+    let args: Vec<String> = arguments.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     if let Some(call) = kafka_tools::select(&args) {
         return match kafka_tools::launch_broker(&call) {
             Some(BrokerLaunch::Foreground { config, overrides }) => {
@@ -115,7 +121,7 @@ pub fn parse() -> Invocation {
             None => Invocation::KafkaTool(call),
         };
     }
-    let parsed = CommandLine::from_arg_matches(&command_definition().get_matches());
+    let parsed = CommandLine::from_arg_matches(&command_definition().get_matches_from(arguments));
     match parsed.and_then(|line| line.into_invocation(&|name| std::env::var(name).ok())) {
         Ok(invocation) => invocation,
         Err(error) => error.exit(),

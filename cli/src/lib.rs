@@ -74,7 +74,7 @@ use config_files::strimzi::SettingCheck;
 
 use crate::acl::AclCommand;
 use crate::arguments::NativeCommand;
-pub use crate::arguments::{Invocation, NativeInvocation, parse};
+pub use crate::arguments::{Invocation, NativeInvocation, parse, parse_from};
 use crate::config::ConfigCommand;
 use crate::error::{Failure, Outcome};
 use crate::inspect_log::LogCommand;

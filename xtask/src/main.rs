@@ -39,7 +39,10 @@ usage: cargo xtask <command>
   crash cluster [FAULTS]              kill, pause and restart the brokers of a three-node cluster
   crash disks [FAULTS]                damage, roll back and clone the files of a three-node cluster
   upgrade [COMMIT]                    test a rolling upgrade from each release and its rollback, under load
-  simulate [SEEDS | --seed SEED]      run the metadata quorum on a simulated network, disk and clock
+  simulate --seeds FIRST..[END]       run whole clusters with faults, on a simulated operating system
+           [--seconds N] [--jobs N]   start no seed after N seconds; run N seeds at once
+  simulate --seed SEED [--log LEVEL]  replay one of those runs with a trace
+  simulate quorum [SEEDS | --seed N]  run the metadata quorum on a simulated network, disk and clock
   gate [--build-only]                 check for performance regressions
   mutants [--times N] [NAME...]       inject known bugs and check that a test catches each
   oracle <command>                    run Apache Kafka and its tools, or fetch its message schemas

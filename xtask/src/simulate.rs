@@ -1,8 +1,11 @@
-//! `cargo xtask simulate`: the metadata quorum on a simulated network, disk and clock (`raft/tests/simulation`).
+//! `cargo xtask simulate`: whole clusters (`tests/simulation`) or the metadata quorum (`raft/tests/simulation`), on a
+//! simulated network, disk and clock.
+
+use std::process::Command;
 
 use crate::{paths, process};
 
-/// The compiler flags for the simulation. `simulation` selects the simulated runtime. `tokio_unstable` lets the turmoil
+/// The compiler flags for the quorum's simulation. `simulation` selects the simulated runtime. `tokio_unstable` lets the turmoil
 /// simulator seed tokio's scheduler, so that a seed replays exactly.
 const RUSTFLAGS: &str = "--cfg simulation --cfg tokio_unstable";
 /// Optimizing these packages takes minutes, and the simulation spends almost no time in them.
@@ -21,11 +24,36 @@ const UNOPTIMIZED_PACKAGES: [&str; 11] = [
 ];
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
+    let mut cargo = match args {
+        [quorum, rest @ ..] if quorum == "quorum" => quorum_command(rest)?,
+        _ => cluster_command(args),
+    };
+    match cargo.current_dir(paths::root()).status() {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(format!("the simulation ended with {status}")),
+        Err(error) => Err(format!("cargo: {error}")),
+    }
+}
+
+/// A seed gives the same run in every build. One seed therefore uses the tests' build, which is quick to change, and
+/// many use an optimized one.
+fn cluster_command(args: &[String]) -> Command {
+    let mut cargo = process::cargo();
+    if args.iter().any(|flag| flag == "--seed") {
+        cargo.args(["run", "--features", "same-build-as-tests"]);
+    } else {
+        cargo.args(["run", "--profile", "fast"]);
+    }
+    cargo.args(["--locked", "--package", "simulation", "--"]).args(args);
+    cargo
+}
+
+fn quorum_command(args: &[String]) -> Result<Command, String> {
     let variable = match args {
         [] => None,
         [flag, seed] if flag == "--seed" && seed.parse::<u64>().is_ok() => Some(("OTTLA_SEED", seed)),
         [seeds] if seeds.parse::<u64>().is_ok() => Some(("OTTLA_SEEDS", seeds)),
-        _ => return Err("usage: cargo xtask simulate [SEEDS | --seed SEED]".into()),
+        _ => return Err("usage: cargo xtask simulate quorum [SEEDS | --seed SEED]".into()),
     };
     let mut cargo = process::cargo();
     cargo.envs(variable);
@@ -35,11 +63,5 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--", "--nocapture"]);
     // Use a separate target directory, because different `RUSTFLAGS` would invalidate the usual one.
     cargo.env("RUSTFLAGS", RUSTFLAGS).env("CARGO_TARGET_DIR", paths::target().join("simulation"));
-    match cargo.current_dir(paths::root()).status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => {
-            Err(format!("the simulation ended with {status}; it prints the command that replays a failed seed"))
-        }
-        Err(error) => Err(format!("cargo: {error}")),
-    }
+    Ok(cargo)
 }

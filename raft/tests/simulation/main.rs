@@ -2,7 +2,7 @@
 //! network, disk and clock. Each seed determines one cluster and a sequence of faults, every third seed with nodes
 //! that join and leave. After every fault the cluster must heal without an operator.
 //!
-//! `cargo xtask simulate` builds this test with the required flags, and `cargo xtask simulate --seed N` replays one
+//! `cargo xtask simulate quorum` builds this test with the required flags, and its option `--seed N` replays one
 //! seed exactly. `OTTLA_LOG=info` adds the logs of all nodes, openraft's included.
 
 #![cfg(simulation)]
@@ -71,7 +71,7 @@ fn committed_metadata_survives_every_fault() {
         let output = run_in_own_process(seed);
         if !output.status.success() {
             eprintln!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-            failed.push(format!("cargo xtask simulate --seed {seed}"));
+            failed.push(format!("cargo xtask simulate quorum --seed {seed}"));
         }
     }
     assert!(failed.is_empty(), "replay with:\n{}", failed.join("\n"));

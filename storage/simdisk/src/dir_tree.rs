@@ -61,6 +61,10 @@ impl DirTree {
         Ok((self.walk(&parts)?, name.to_owned()))
     }
 
+    pub(crate) fn lookup(&self, path: &Path) -> io::Result<Inode> {
+        Ok(parts(path)?.iter().try_fold(ROOT, |dir, name| self.child(dir, name)).ok_or(io::ErrorKind::NotFound)?)
+    }
+
     fn walk(&self, parts: &[&str]) -> io::Result<Inode> {
         let inode = parts.iter().try_fold(ROOT, |dir, name| self.child(dir, name)).ok_or(io::ErrorKind::NotFound)?;
         if self.is_dir(inode) { Ok(inode) } else { Err(io::ErrorKind::NotADirectory.into()) }

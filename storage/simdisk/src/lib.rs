@@ -21,7 +21,7 @@ mod seeds;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -54,6 +54,17 @@ struct DiskState {
     /// The number of power failures.
     power_failures: u64,
     locked: BTreeSet<Inode>,
+}
+
+/// A file or directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Identifies it independently of its name.
+    pub inode: usize,
+    /// Whether it is a directory.
+    pub is_dir: bool,
+    /// The length of a file in bytes.
+    pub length: u64,
 }
 
 #[derive(Debug)]
@@ -147,6 +158,28 @@ impl SimDisk {
         let state = &mut *self.state();
         (state.changes_left, state.generation) = (None, state.generation + 1);
         state.locked.clear();
+    }
+
+    /// Describes the file or directory at `path`.
+    pub fn lookup(&self, path: &Path) -> io::Result<Entry> {
+        let mut state = self.state();
+        let inode = state.tree.lookup(path)?;
+        Ok(Entry { inode, is_dir: state.tree.is_dir(inode), length: state.content(inode).bytes().len() as u64 })
+    }
+
+    /// Lists all files and directories.
+    pub fn walk(&self) -> Vec<(PathBuf, Entry)> {
+        let (mut found, mut pending) = (Vec::new(), vec![PathBuf::new()]);
+        while let Some(path) = pending.pop() {
+            pending.extend(self.list(&path).into_iter().flatten().map(|(name, _)| path.join(name)));
+            found.extend(self.lookup(&path).map(|entry| (path, entry)));
+        }
+        found
+    }
+
+    /// Flushes the whole file system.
+    pub fn sync_all(&self) -> io::Result<()> {
+        SimFileSystem(self.clone()).sync()
     }
 
     fn file(&self, inode: Inode, generation: u64) -> SimFile {

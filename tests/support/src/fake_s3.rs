@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -62,9 +62,14 @@ impl FakeS3 {
         [("AWS_ACCESS_KEY_ID", ACCESS_KEY_ID), ("AWS_SECRET_ACCESS_KEY", "fake-secret-key")];
 
     pub fn start(seed: u64) -> FakeS3 {
+        FakeS3::start_at(Ipv4Addr::LOCALHOST, seed)
+    }
+
+    /// Starts the server on a simulated machine, whose loopback address the others cannot reach.
+    pub fn start_at(ip: Ipv4Addr, seed: u64) -> FakeS3 {
         let state = Arc::new(Mutex::new(State { random: fastrand::Rng::with_seed(seed), ..State::default() }));
         let shared = state.clone();
-        FakeS3 { server: MockServer::start(move |request| handle(&shared, request)), state }
+        FakeS3 { server: MockServer::start_at(ip, move |request| handle(&shared, request)), state }
     }
 
     pub fn address(&self) -> SocketAddr {

@@ -3,7 +3,7 @@
 //! Handlers return raw bytes, which lets them truncate or omit a response.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -33,7 +33,11 @@ pub struct Response {
 
 impl MockServer {
     pub fn start(handler: impl Fn(Request) -> Response + Send + Sync + 'static) -> MockServer {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        MockServer::start_at(Ipv4Addr::LOCALHOST, handler)
+    }
+
+    pub(crate) fn start_at(ip: Ipv4Addr, handler: impl Fn(Request) -> Response + Send + Sync + 'static) -> MockServer {
+        let listener = TcpListener::bind((ip, 0)).unwrap();
         let server = MockServer { address: listener.local_addr().unwrap(), stopped: Arc::default() };
         let (handler, stopped) = (Arc::new(handler), server.stopped.clone());
         thread::spawn(move || {

@@ -18,13 +18,15 @@ pub enum Missing {
     Root,
     /// The permission to create a cgroup.
     Cgroup,
+    /// A processor and a kernel on which the simulation runs.
+    Simulation,
 }
 
 impl Missing {
     /// Why CI may lack this. Anything else fails the test there.
     fn reason_in_ci(self) -> Option<&'static str> {
         match self {
-            Missing::Program | Missing::Permission | Missing::FileSystem => None,
+            Missing::Program | Missing::Permission | Missing::FileSystem | Missing::Simulation => None,
             Missing::Image => Some("the checks `image` and `image-arm` run these tests"),
             Missing::Root => Some("hosted runners are not root"),
             Missing::Cgroup => Some("a CI container may have a read-only cgroup tree"),

@@ -232,7 +232,15 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "simulation",
-        command: &["cargo", "xtask", "simulate"],
+        command: &["cargo", "test", "--locked", "--workspace", "--test", "seeds", "--", "--ignored", "--nocapture"],
+        needs: &[],
+        budget_s: 600,
+        lane: Lane::LowPriority,
+        schedule: Schedule::Default,
+    },
+    CheckSpec {
+        name: "quorum",
+        command: &["cargo", "xtask", "simulate", "quorum"],
         needs: &[],
         budget_s: 1200,
         lane: Lane::LowPriority,
@@ -300,7 +308,15 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "simulation-long",
-        command: &["cargo", "xtask", "simulate", "200"],
+        command: &["cargo", "xtask", "simulate", "--seeds", "0..200"],
+        needs: &[],
+        budget_s: 2400,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("needs an optimized build, and runs many more seeds than a default run"),
+    },
+    CheckSpec {
+        name: "quorum-long",
+        command: &["cargo", "xtask", "simulate", "quorum", "200"],
         needs: &[],
         budget_s: 1500,
         lane: Lane::Exclusive,
@@ -425,7 +441,7 @@ fn matches_name(name: &str, word: &str) -> bool {
 fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
     let runs_cargo_test = spec.command.windows(2).any(|words| words == ["cargo", "test"]);
-    let is_linted = runs_cargo_test || spec.command.ends_with(&["simulate"]);
+    let is_linted = runs_cargo_test || spec.command.ends_with(&["simulate", "quorum"]);
     let linted = if is_linted { clippy_env() } else { Vec::new() };
     // The tests' JVMs are short-lived, so turn off their optimizing compiler: it would cost more CPU time than it
     // saves.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::process;
 
 /// Their tests need none of the broker's libraries, or they have no tests.
-const EXEMPT: [&str; 3] = ["xtask", "test-support", "unified-features"];
+const EXEMPT: [&str; 4] = ["xtask", "test-support", "unified-features", "simos"];
 
 pub(crate) fn check() -> Result<Vec<String>, String> {
     let workspace = variants(&["--workspace"])?;

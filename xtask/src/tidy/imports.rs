@@ -179,6 +179,18 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &["protocol", "storage", "security", "client", "schemas", "registry"],
         forbidden: &[],
     },
+    CrateRules {
+        name: "simos",
+        dir: "tests/simulation/simos",
+        may_import: &["storage", "simdisk"],
+        forbidden: &["tokio", "HashMap"],
+    },
+    CrateRules {
+        name: "simulation",
+        dir: "tests/simulation",
+        may_import: &["broker", "cli", "client", "protocol", "simos", "test-support", "unified-features"],
+        forbidden: &[],
+    },
     CrateRules { name: "unified-features", dir: "tests/unified-features", may_import: &["protocol"], forbidden: &[] },
     CrateRules { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];

@@ -1,0 +1,62 @@
+//! Replaces some functions of the C library in the executable. The clock and random numbers need this because they may make
+//! no system call, and `exit` and `abort` because they change state that all processes share. The others are frequent,
+//! and a direct call saves the microseconds of a trap.
+
+use libc::{c_int, c_long};
+
+use super::entry::{is_trapping, real_syscall, simulate};
+use crate::syscalls::Call;
+
+/// Makes a system call with the C library's convention for errors.
+fn call(number: c_long, arguments: [usize; 6]) -> isize {
+    let result = if is_trapping() { simulate(Call::new(number, arguments)) } else { real_syscall(number, arguments) };
+    if (-4095..0).contains(&result) {
+        // SAFETY: the C library returns the address of this thread's `errno`.
+        unsafe { *libc::__errno_location() = -result as c_int };
+        return -1;
+    }
+    result
+}
+
+macro_rules! interpose {
+    ($($name:ident($($argument:ident),*) = $number:ident;)*) => {$(
+        #[unsafe(no_mangle)]
+        extern "C" fn $name($($argument: usize),*) -> isize {
+            let (given, mut arguments) = ([$($argument),*], [0; 6]);
+            arguments[..given.len()].copy_from_slice(&given);
+            call(libc::$number, arguments)
+        }
+    )*};
+}
+
+interpose! {
+    clock_gettime(clock, time) = SYS_clock_gettime;
+    getrandom(buffer, length, flags) = SYS_getrandom;
+    epoll_wait(fd, events, count, timeout_ms) = SYS_epoll_wait;
+    read(fd, buffer, length) = SYS_read;
+    write(fd, buffer, length) = SYS_write;
+    writev(fd, buffers, count) = SYS_writev;
+    recv(fd, buffer, length, flags) = SYS_recvfrom;
+    send(fd, buffer, length, flags) = SYS_sendto;
+    pread64(fd, buffer, length, position) = SYS_pread64;
+    pwrite64(fd, buffer, length, position) = SYS_pwrite64;
+    close(fd) = SYS_close;
+}
+
+/// The original is variadic, which on x86-64 passes integers in the same way.
+#[unsafe(no_mangle)]
+extern "C" fn syscall(number: c_long, a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> isize {
+    call(number, [a, b, c, d, e, f])
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn exit(code: c_int) -> ! {
+    loop {
+        call(libc::SYS_exit_group, [code as usize, 0, 0, 0, 0, 0]);
+    }
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn abort() -> ! {
+    exit(crate::kernel::ABORT_CODE)
+}

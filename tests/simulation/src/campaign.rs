@@ -1,0 +1,131 @@
+//! Runs seeds, each in its own real process, because a simulation takes over the process.
+
+use std::ops::Range;
+use std::process::{Command, ExitCode, Stdio};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use test_support::fake_s3::FakeS3;
+
+const USAGE: &str = "usage: simulation --seed SEED [--log LEVEL | --quiet]
+       simulation --seeds FIRST..END [--seconds LIMIT] [--jobs COUNT] [--first-failure]";
+pub(crate) const UNSUPPORTED: &str = "the simulation needs";
+/// The start of the line by which a seed reports success. Its simulated and its processor time follow, in seconds.
+pub(crate) const PASSED: &str = "passed:";
+
+#[derive(Clone, Debug)]
+pub(crate) struct Options {
+    pub(crate) seeds: Range<u64>,
+    /// The brokers' log level, if the trace is printed.
+    pub(crate) log_level: Option<String>,
+    /// Whether this process runs the first seed itself.
+    pub(crate) is_child: bool,
+    /// After this time, no further seed starts.
+    time_limit: Duration,
+    jobs: usize,
+    stops_at_failure: bool,
+}
+
+impl Options {
+    pub(crate) fn parse(arguments: &[String]) -> Result<Options, &'static str> {
+        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        let mut options = Options {
+            seeds: 0..0,
+            log_level: None,
+            is_child: false,
+            time_limit: Duration::MAX,
+            jobs,
+            stops_at_failure: false,
+        };
+        let number = |text: &str| text.parse::<u64>().map_err(|_| USAGE);
+        let mut arguments = arguments.iter().map(String::as_str);
+        while let Some(flag) = arguments.next() {
+            let mut value = || arguments.next().ok_or(USAGE);
+            match flag {
+                "--seed" => {
+                    let seed = number(value()?)?;
+                    (options.seeds, options.log_level) = (seed..seed.saturating_add(1), Some("info".to_owned()));
+                }
+                "--seeds" => {
+                    let (first, end) = value()?.split_once("..").ok_or(USAGE)?;
+                    options.seeds = number(first)?..if end.is_empty() { u64::MAX } else { number(end)? };
+                }
+                "--log" => options.log_level = Some(value()?.to_owned()),
+                "--quiet" => options.log_level = None,
+                "--seconds" => options.time_limit = Duration::from_secs(number(value()?)?),
+                "--jobs" => options.jobs = number(value()?)?.max(1) as usize,
+                "--first-failure" => options.stops_at_failure = true,
+                "--child" => options.is_child = true,
+                _ => return Err(USAGE),
+            }
+        }
+        if options.seeds.is_empty() { Err(USAGE) } else { Ok(options) }
+    }
+}
+
+#[derive(Default)]
+struct Progress {
+    started: u64,
+    passed: u64,
+    failed: Vec<u64>,
+    simulated_s: f64,
+    processor_s: f64,
+}
+
+pub(crate) fn run(options: &Options) -> ExitCode {
+    if let Some(level) = &options.log_level {
+        let status = child(options.seeds.start).args(["--log", level]).status();
+        return if status.is_ok_and(|status| status.success()) { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
+    let (started, progress) = (Instant::now(), Mutex::default());
+    std::thread::scope(|scope| {
+        for _ in 0..options.jobs {
+            scope.spawn(|| work(options, started, &progress));
+        }
+    });
+    let Progress { passed, failed, simulated_s, processor_s, .. } = progress.into_inner().expect("no worker panics");
+    let (minutes, speed) = (simulated_s / 60.0, simulated_s / processor_s.max(f64::MIN_POSITIVE));
+    println!(
+        "{passed} seeds passed: {minutes:.0} cluster-minutes in {processor_s:.0} CPU-seconds, {speed:.0} per CPU-minute"
+    );
+    let Some(first) = failed.iter().min() else { return ExitCode::SUCCESS };
+    println!("{} seeds failed; `cargo xtask simulate --seed {first}` replays the first with a trace", failed.len());
+    ExitCode::FAILURE
+}
+
+fn work(options: &Options, started: Instant, progress: &Mutex<Progress>) {
+    let lock = || progress.lock().expect("no worker panics");
+    loop {
+        let seed = {
+            let mut progress = lock();
+            let seed = options.seeds.start + progress.started;
+            let has_failed = options.stops_at_failure && !progress.failed.is_empty();
+            if has_failed || seed >= options.seeds.end || started.elapsed() >= options.time_limit {
+                return;
+            }
+            progress.started += 1;
+            seed
+        };
+        let output = child(seed).arg("--quiet").output().expect("cannot start a seed");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
+        let mut progress = lock();
+        let times = text.strip_prefix(PASSED).filter(|_| output.status.success());
+        let mut times = times.into_iter().flat_map(str::split_whitespace).filter_map(|word| word.parse::<f64>().ok());
+        if let (Some(simulated_s), Some(processor_s)) = (times.next(), times.next()) {
+            println!("seed {seed} {text}");
+            progress.passed += 1;
+            progress.simulated_s += simulated_s;
+            progress.processor_s += processor_s;
+        } else {
+            println!("seed {seed} {}", if text.is_empty() { format!("FAILED with {}", output.status) } else { text });
+            progress.failed.push(seed);
+        }
+    }
+}
+
+/// All simulated processes see the child's environment, so it has nothing of the caller's.
+fn child(seed: u64) -> Command {
+    let mut command = Command::new(std::env::current_exe().expect("cannot find this program"));
+    command.env_clear().envs(FakeS3::ENVIRONMENT).stdin(Stdio::null()).args(["--child", "--seed", &seed.to_string()]);
+    command
+}

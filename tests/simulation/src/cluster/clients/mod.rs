@@ -1,0 +1,53 @@
+//! The clients that work during a round. Each tells the ledger what it is about to do, and what it has seen.
+
+pub(super) mod commits;
+pub(super) mod queue;
+pub(super) mod reader;
+mod record;
+mod writers;
+
+use std::rc::Rc;
+
+use client::{ClientError, Cluster};
+use tokio::task::JoinSet;
+
+use super::plan::{QUEUE, TRANSACTIONAL};
+use super::world::World;
+
+pub(super) const SHARE_GROUP: &str = "workers";
+pub(super) const DEAD_LETTERS: &str = "dlq.queue";
+
+pub(super) fn start(world: &Rc<World>, tasks: &mut JoinSet<()>) {
+    for &topic in &world.plan.topics {
+        for _ in 0..world.number(1..3) {
+            let id = format!("writer-{}", world.number(0..3));
+            match topic {
+                TRANSACTIONAL => {
+                    spawn(world, tasks, async move |world, cluster| writers::transact(world, cluster, &id).await)
+                }
+                _ => spawn(world, tasks, async move |world, cluster| writers::produce(world, cluster, topic).await),
+            }
+            if topic == QUEUE {
+                spawn(world, tasks, queue::work);
+            }
+        }
+    }
+    spawn(world, tasks, commits::commit);
+    spawn(world, tasks, reader::read_at_random);
+}
+
+/// Runs a client until the round ends, and starts it again after each error.
+fn spawn(
+    world: &Rc<World>,
+    tasks: &mut JoinSet<()>,
+    client: impl AsyncFn(&World, &Cluster) -> Result<(), ClientError> + 'static,
+) {
+    let world = Rc::clone(world);
+    tasks.spawn_local(async move {
+        while world.pause(1_000).await {
+            world
+                .during_round(async { client(&world, &Cluster::connect(&world.bootstrap(), "test").await?).await })
+                .await;
+        }
+    });
+}

@@ -1,0 +1,72 @@
+//! The members of a share group with a dead-letter queue.
+
+use std::time::Duration;
+
+use client::{AcknowledgeType, ClientError, Cluster, ShareConsumer, TopicPartition};
+
+use super::{DEAD_LETTERS, SHARE_GROUP, reader, record};
+use crate::cluster::plan::QUEUE;
+use crate::cluster::world::{World, ensure};
+
+/// How long a delivery can be on its way to a member, which may meanwhile finish the record after an earlier one.
+const DELIVERY_TIME_MAX: Duration = Duration::from_secs(45);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
+
+pub(super) async fn work(world: &World, cluster: &Cluster) -> Result<(), ClientError> {
+    let mut consumer = ShareConsumer::join(cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
+    while world.pause(world.plan.request_pause_ms).await {
+        process(world, &mut consumer, true).await?;
+    }
+    Ok(())
+}
+
+async fn process(world: &World, consumer: &mut ShareConsumer, may_fail: bool) -> Result<(), ClientError> {
+    let mut finished = Vec::new();
+    for acquired in consumer.poll(20, Duration::from_secs(2)).await? {
+        let (found, now) = (&acquired.record, simos::elapsed());
+        let id = record::identify(world, found.key.as_deref(), found.value.as_deref(), None);
+        ensure(world.ledger().commit(id, found.offset, now));
+        let verdict = match world.number(0..20) {
+            0 if may_fail => AcknowledgeType::Reject,
+            1 | 2 if may_fail => AcknowledgeType::Release,
+            _ => AcknowledgeType::Accept,
+        };
+        let queue = &mut world.ledger().queue;
+        if queue.finished.get(&id).is_some_and(|at| *at + DELIVERY_TIME_MAX < now) {
+            simos::fail(&format!(
+                "offset {} of {QUEUE}-{} was finished, and is delivered again",
+                found.offset, found.partition
+            ));
+        }
+        queue.delivered.insert(id);
+        queue.accepted.extend((verdict == AcknowledgeType::Accept).then_some(id));
+        finished.extend((verdict != AcknowledgeType::Release).then_some((found.partition, id)));
+        consumer.acknowledge(&acquired, verdict);
+    }
+    let failed = consumer.commit().await;
+    finished.retain(|(index, _)| !failed.contains_key(&TopicPartition::new(QUEUE, *index)));
+    world.ledger().queue.finished.extend(finished.into_iter().map(|(_, id)| (id, simos::elapsed())));
+    Ok(())
+}
+
+/// Consumes until each record has been accepted or dead-lettered, and checks that none was dead-lettered undelivered.
+pub(in crate::cluster) async fn drain(world: &World, cluster: &Cluster) -> Result<(), ClientError> {
+    let deadline = simos::elapsed() + DRAIN_TIMEOUT;
+    let mut consumer = ShareConsumer::join(cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
+    loop {
+        process(world, &mut consumer, false).await?;
+        let mut unfinished = world.ledger().committed(QUEUE);
+        unfinished.retain(|id| !world.ledger().queue.accepted.contains(id));
+        let dead = reader::read_leader(world, cluster, &TopicPartition::new(DEAD_LETTERS, 0)).await?.records;
+        if let Some(id) = dead.values().find(|id| !world.ledger().queue.delivered.contains(id)) {
+            simos::fail(&format!("record {id} was dead-lettered without a delivery"));
+        }
+        unfinished.retain(|id| !dead.values().any(|dead| dead == id));
+        if unfinished.is_empty() {
+            return consumer.close().await;
+        }
+        if simos::elapsed() > deadline {
+            simos::fail(&format!("the share group has skipped records {unfinished:?}"));
+        }
+    }
+}

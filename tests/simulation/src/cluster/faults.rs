@@ -1,0 +1,240 @@
+//! The faults. Each is a task that undoes what it can when its time is up or the round ends, and several run at once.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use simos::{Link, Machine, Trigger};
+use test_support::fake_s3::Mode;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::damage::{self, Damage};
+use super::node::Node;
+use super::plan::TIERED;
+use super::world::World;
+
+const DURATION_MAX_MS: u64 = 30_000;
+const USUAL_FLUSH_TIME: Duration = Duration::from_millis(2);
+const DAY_MS: u64 = 86_400_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Kill,
+    Restart,
+    PowerCut,
+    /// A power cut of all nodes.
+    Blackout,
+    Pause,
+    /// The node reaches no other node, but clients still reach it.
+    Isolation,
+    CutLink,
+    SlowLink,
+    SlowDisk,
+    HungDisk,
+    FullDisk,
+    FailedFlush,
+    UnmountedDisk,
+    ClockJump,
+    BucketOutage,
+    LostObject,
+    Damage(Damage),
+}
+
+impl Fault {
+    pub(super) const ALL: &[Fault] = &[
+        Fault::Kill,
+        Fault::Restart,
+        Fault::PowerCut,
+        Fault::Blackout,
+        Fault::Pause,
+        Fault::Isolation,
+        Fault::CutLink,
+        Fault::SlowLink,
+        Fault::SlowDisk,
+        Fault::HungDisk,
+        Fault::FullDisk,
+        Fault::FailedFlush,
+        Fault::UnmountedDisk,
+        Fault::ClockJump,
+        Fault::BucketOutage,
+        Fault::LostObject,
+        Fault::Damage(Damage::FlippedBit),
+        Fault::Damage(Damage::MissingFile),
+        Fault::Damage(Damage::OldFile),
+        Fault::Damage(Damage::OldCopy),
+        Fault::Damage(Damage::EmptyDisk),
+    ];
+}
+
+pub(super) async fn inject(world: Rc<World>) {
+    let mut faults = JoinSet::new();
+    while world.pause(world.plan.fault_pause_ms).await
+        && let Some(fault) = world.pick(&world.plan.faults)
+    {
+        let node = match fault {
+            Fault::Damage(_) | Fault::UnmountedDisk => world.node(world.victim.get()),
+            Fault::ClockJump => world.node(world.clock_victim.get()),
+            _ => Some(world.any_node()),
+        };
+        if let Some(node) = node {
+            let world = Rc::clone(&world);
+            faults.spawn_local(async move { Strike { world: &world, node: &node, fault }.run().await });
+        }
+    }
+    faults.join_all().await;
+}
+
+struct Strike<'run> {
+    world: &'run World,
+    node: &'run Node,
+    fault: Fault,
+}
+
+impl Strike<'_> {
+    async fn run(&self) {
+        let Strike { world, node, fault } = *self;
+        match fault {
+            Fault::Kill | Fault::PowerCut | Fault::Blackout => self.crash().await,
+            Fault::Restart => {
+                self.announce("");
+                let _hold = node.stop().await;
+                self.last("").await;
+            }
+            Fault::Pause => {
+                let process = node.process();
+                self.await_busy_moment().await;
+                process.pause();
+                self.last("").await;
+                process.resume();
+            }
+            Fault::Isolation | Fault::CutLink | Fault::SlowLink => self.disturb_network().await,
+            Fault::SlowDisk | Fault::HungDisk | Fault::FullDisk | Fault::FailedFlush | Fault::UnmountedDisk => {
+                self.disturb_disk().await;
+            }
+            Fault::ClockJump => {
+                let offset_ms = world.magnitude(400 * DAY_MS) as i64 * if world.one_in(3) { -1 } else { 1 };
+                node.machine.set_clock_offset(offset_ms);
+                self.announce(&format!("by {offset_ms} ms"));
+                world.pause(4 * DURATION_MAX_MS).await;
+                node.machine.set_clock_offset(0);
+            }
+            Fault::BucketOutage | Fault::LostObject => self.disturb_bucket().await,
+            Fault::Damage(damage) => damage::inflict(world, node, damage).await,
+        }
+    }
+
+    fn announce(&self, detail: &str) {
+        eprintln!("FAULT {:?} of node {} {detail}", self.fault, self.node.id);
+    }
+
+    /// Announces the fault, and waits until it is over.
+    async fn last(&self, detail: &str) {
+        let duration_ms =
+            if self.world.one_in(2) { self.world.magnitude(DURATION_MAX_MS) } else { self.world.number(0..10_000) };
+        self.announce(&format!("for {duration_ms} ms {detail}"));
+        self.world.during_round(sleep(Duration::from_millis(duration_ms))).await;
+    }
+
+    /// A broker is idle most of the time, so this usually stops it in the middle of an operation.
+    async fn await_busy_moment(&self) {
+        let triggers = [None, Some(Trigger::DiskWrite), Some(Trigger::Rename), Some(Trigger::Send)];
+        let Some(trigger) = self.world.pick(&triggers).flatten() else { return };
+        let (process, deadline) = (self.node.process(), simos::elapsed() + Duration::from_secs(5));
+        process.pause_after(trigger, self.world.number(1..12) as u32);
+        while !process.is_paused() && simos::elapsed() < deadline && self.world.pause(20).await {}
+    }
+
+    async fn crash(&self) {
+        let process = self.node.process();
+        self.await_busy_moment().await;
+        let nodes = self.world.nodes();
+        let struck: Vec<_> =
+            nodes.iter().filter(|node| self.fault == Fault::Blackout || node.id == self.node.id).collect();
+        let _holds: Vec<_> = struck.iter().map(|node| node.hold()).collect();
+        process.kill();
+        if self.fault != Fault::Kill {
+            struck.iter().for_each(|node| node.machine.cut_power());
+        }
+        self.last("").await;
+    }
+
+    async fn disturb_network(&self) {
+        let Strike { world, node, fault } = *self;
+        let other = world.any_node();
+        let (others, detail): (Vec<Machine>, _) = match fault {
+            Fault::Isolation => (world.nodes().iter().map(|node| node.machine).collect(), String::new()),
+            _ if other.id == node.id => (vec![world.machine], "to the clients and the bucket".to_owned()),
+            _ => (vec![other.machine], format!("to node {}", other.id)),
+        };
+        let is_one_way = world.one_in(4);
+        let set = |link| {
+            for other in others.iter().filter(|other| **other != node.machine) {
+                node.machine.set_link(*other, link);
+                other.set_link(node.machine, if is_one_way { Link::Up } else { link });
+            }
+        };
+        set(if fault == Fault::SlowLink {
+            Link::Slow(Duration::from_millis(world.magnitude(3_000)))
+        } else {
+            Link::Cut
+        });
+        self.last(&format!("{detail}{}", if is_one_way { ", one way" } else { "" })).await;
+        set(Link::Up);
+    }
+
+    async fn disturb_disk(&self) {
+        let Strike { world, node, fault } = *self;
+        let (machine, Some(dir)) = (node.machine, world.pick(world.plan.log_dirs)) else { return };
+        match fault {
+            Fault::SlowDisk => {
+                machine.set_flush_time(Duration::from_millis(world.magnitude(4_000)));
+                self.last("").await;
+                machine.set_flush_time(USUAL_FLUSH_TIME);
+            }
+            Fault::HungDisk => {
+                machine.hang_disks(Duration::from_millis(DURATION_MAX_MS));
+                self.last("").await;
+                machine.hang_disks(Duration::ZERO);
+            }
+            Fault::FullDisk => {
+                machine.fill(dir, Some(world.magnitude(1 << 28)));
+                self.last(dir).await;
+                machine.fill(dir, None);
+            }
+            // As the manual says, the broker needs a restart after a failed flush.
+            Fault::FailedFlush => {
+                machine.fail_next_sync(dir, true);
+                self.last(dir).await;
+                machine.fail_next_sync(dir, false);
+                drop(node.stop().await);
+            }
+            _ => {
+                self.announce(dir);
+                node.is_damaged.set(true);
+                let hold = node.stop().await;
+                machine.set_mounted(dir, false);
+                drop(hold);
+                self.last(dir).await;
+                let _hold = node.stop().await;
+                machine.set_mounted(dir, true);
+            }
+        }
+    }
+
+    async fn disturb_bucket(&self) {
+        let world = self.world;
+        let Some(bucket) = &world.bucket else { return };
+        if self.fault == Fault::BucketOutage {
+            let mode =
+                world.pick(&[Mode::Flaky, Mode::Flaky, Mode::Down, Mode::Hanging, Mode::Denying]).unwrap_or_default();
+            bucket.set_mode(mode);
+            self.last(&format!("{mode:?}")).await;
+            bucket.set_mode(Mode::Healthy);
+        // An object may be the last copy of tiered records.
+        } else if let Some(key) = world.pick(&bucket.keys()).filter(|_| !world.plan.topics.contains(&TIERED)) {
+            self.announce(&key);
+            bucket.remove(&key);
+            world.has_lost_objects.set(true);
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! One run. The seed draws a cluster and its mix of faults and actions (`plan.rs`). Each round then has two phases:
+//!
+//! 1. Clients work (`clients/`) while faults strike (`faults.rs`, `damage.rs`) and the operator acts (`operator.rs`).
+//! 2. The faults stop, and the cluster must heal. Once `ottla doctor` is content, all data must be there (`recovery.rs`).
+//!
+//! Finally, restore points are restored into new clusters (`drill.rs`). `ledger.rs` knows what each read must return.
+
+mod clients;
+mod damage;
+mod drill;
+mod faults;
+mod ledger;
+mod node;
+mod operator;
+mod plan;
+mod recovery;
+mod world;
+
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use rustix::process::{Resource, Rlimit, setrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use tokio::task::{JoinSet, LocalSet};
+
+use crate::campaign::{Options, PASSED};
+use world::{TEST_ADDRESS, World};
+
+/// Ends a run in which a thread loops without a system call.
+const PROCESSOR_LIMIT_S: u64 = 900;
+/// Several times what the busiest healthy run makes.
+const CALLS_PER_SECOND_MAX: u64 = 40_000;
+
+pub(crate) fn run(options: &Options) -> ExitCode {
+    let seed = options.seeds.start;
+    let _ = setrlimit(Resource::Cpu, Rlimit { current: Some(PROCESSOR_LIMIT_S), maximum: Some(PROCESSOR_LIMIT_S) });
+    let summary = simos::run(seed, TEST_ADDRESS, options.log_level.is_some(), |machine| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime");
+        let world = Rc::new(World::new(seed, machine, options.log_level.as_deref().unwrap_or("info")));
+        LocalSet::new().block_on(&runtime, scenario(&world));
+    });
+    let used = clock_gettime(ClockId::ProcessCPUTime);
+    let (simulated_s, processor_s) = (summary.elapsed.as_secs(), used.tv_sec as f64 + used.tv_nsec as f64 / 1e9);
+    let (calls, fingerprint) = (summary.call_count, summary.fingerprint);
+    println!(
+        "{PASSED} {simulated_s} s simulated in {processor_s:.2} s; {calls} system calls, fingerprint {fingerprint:016x}"
+    );
+    ExitCode::SUCCESS
+}
+
+async fn scenario(world: &Rc<World>) {
+    eprintln!("{:?}", world.plan);
+    (1..=world.plan.node_count).for_each(|id| world.add_member(id, false));
+    tokio::task::spawn_local(watch_for_busy_loops());
+    operator::create_topics(world).await;
+    for round in 1..=world.plan.round_count {
+        let mut tasks = JoinSet::new();
+        world.begin_round(round);
+        clients::start(world, &mut tasks);
+        tasks.spawn_local(faults::inject(Rc::clone(world)));
+        tasks.spawn_local(operator::act(Rc::clone(world)));
+        tokio::time::sleep(world.plan.round_time).await;
+        world.end_round();
+        tasks.join_all().await;
+        recovery::heal_and_check(world).await;
+    }
+    drill::restore_points(world).await;
+    eprintln!("{}", world.ledger().summary());
+}
+
+async fn watch_for_busy_loops() {
+    const WINDOW_S: u64 = 5;
+    loop {
+        let before = simos::call_count();
+        tokio::time::sleep(std::time::Duration::from_secs(WINDOW_S)).await;
+        let calls_per_second = (simos::call_count() - before) / WINDOW_S;
+        if calls_per_second > CALLS_PER_SECOND_MAX {
+            simos::fail(&format!("something retries without a pause: {calls_per_second} system calls a second"));
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! A machine with a broker, which is restarted whenever it exits, as by systemd or a kubelet.
+
+use std::cell::Cell;
+use std::ffi::OsString;
+use std::net::Ipv4Addr;
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::time::Duration;
+
+use broker::config::ConfigInput;
+use cli::Invocation;
+use simos::{Exit, Machine, Process};
+use tokio::time::sleep;
+
+use super::plan::Plan;
+
+const VOLUME_BYTES: u64 = 4 << 30;
+const SUPERVISION_INTERVAL: Duration = Duration::from_millis(250);
+const FAILURE_BACKOFF: Duration = Duration::from_secs(3);
+/// As in Kubernetes.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+pub(super) struct Node {
+    pub(super) id: u8,
+    pub(super) machine: Machine,
+    /// How often the broker has exited with an error.
+    pub(super) failures: Cell<u32>,
+    /// Whether the operator has tried to remove the node.
+    pub(super) is_leaving: Cell<bool>,
+    /// Whether its files have been tampered with since the cluster was last healthy.
+    pub(super) is_damaged: Cell<bool>,
+    process: Cell<Process>,
+    /// The number of faults that keep the broker from starting.
+    holds: Cell<u32>,
+    is_retired: Cell<bool>,
+}
+
+/// While this exists, a broker that has exited is not restarted.
+pub(super) struct Hold<'node>(&'node Node);
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        self.0.holds.update(|holds| holds - 1);
+    }
+}
+
+pub(super) fn address(id: u8) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 0, id)
+}
+
+impl Node {
+    pub(super) fn start(id: u8, plan: &Plan, arguments: &str) -> Rc<Node> {
+        let machine = Machine::new(address(id), plan.processors);
+        plan.log_dirs.iter().for_each(|dir| machine.add_volume(dir, VOLUME_BYTES));
+        let (address, dirs) = (address(id), plan.log_dirs.join(","));
+        let line =
+            format!("--set node.id={id} --set listeners=PLAINTEXT://{address}:9092 --set log.dirs={dirs} {arguments}");
+        let spawn = move || spawn_ottla(machine, &format!("node-{id}"), &line);
+        let node = Rc::new(Node {
+            id,
+            machine,
+            failures: Cell::new(0),
+            is_leaving: Cell::new(false),
+            is_damaged: Cell::new(false),
+            process: Cell::new(spawn()),
+            holds: Cell::new(0),
+            is_retired: Cell::new(false),
+        });
+        tokio::task::spawn_local(Rc::clone(&node).supervise(spawn));
+        node
+    }
+
+    async fn supervise(self: Rc<Node>, spawn: impl Fn() -> Process) {
+        loop {
+            sleep(SUPERVISION_INTERVAL).await;
+            let Some(exit) = self.process().exit() else { continue };
+            match exit {
+                Exit::Aborted => simos::fail(&format!("node {} aborted: {}", self.id, self.last_lines(4))),
+                Exit::Code(code @ 1..) => {
+                    eprintln!("node {} exited with code {code}", self.id);
+                    self.failures.update(|failures| failures + 1);
+                    sleep(FAILURE_BACKOFF).await;
+                }
+                _ => {}
+            }
+            while self.holds.get() > 0 {
+                sleep(SUPERVISION_INTERVAL).await;
+            }
+            if self.is_retired() {
+                return;
+            }
+            self.machine.power_on();
+            self.process.set(spawn());
+        }
+    }
+
+    pub(super) fn process(&self) -> Process {
+        self.process.get()
+    }
+
+    pub(super) fn last_lines(&self, count: usize) -> String {
+        let output = self.process().output();
+        let lines: Vec<_> = output.lines().collect();
+        lines[lines.len().saturating_sub(count)..].join("\n")
+    }
+
+    pub(super) fn hold(&self) -> Hold<'_> {
+        self.holds.update(|holds| holds + 1);
+        Hold(self)
+    }
+
+    /// Stops the broker with SIGTERM, and kills it after the grace period.
+    pub(super) async fn stop(&self) -> Hold<'_> {
+        let (hold, process, deadline) = (self.hold(), self.process(), simos::elapsed() + GRACE_PERIOD);
+        process.terminate();
+        while process.exit().is_none() && simos::elapsed() < deadline {
+            sleep(SUPERVISION_INTERVAL).await;
+        }
+        process.kill();
+        hold
+    }
+
+    /// Turns the machine off for good.
+    pub(super) fn retire(&self) {
+        self.is_retired.set(true);
+        self.machine.cut_power();
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.is_retired.get()
+    }
+}
+
+/// Starts what the `ottla` binary's `main` runs for these arguments.
+pub(super) fn spawn_ottla(machine: Machine, name: &str, line: &str) -> Process {
+    let arguments = ["ottla"].into_iter().chain(line.split_whitespace()).map(OsString::from).collect();
+    machine.spawn(name, move || {
+        broker::abort_on_panic();
+        let settings = |file| ConfigInput::from_process(Vec::new(), file).settings().map_err(|error| error.to_string());
+        let code = match cli::parse_from(arguments) {
+            Invocation::Broker { config, set } => broker::run(ConfigInput::from_process(set, config)),
+            Invocation::Native(tool) => cli::run(tool, settings, broker::config::check_setting),
+            Invocation::KafkaTool(call) => cli::run_kafka_tool(&call, settings),
+            _ => panic!("the simulation runs only brokers and tools"),
+        };
+        i32::from(code != ExitCode::SUCCESS)
+    })
+}

@@ -1,0 +1,153 @@
+//! What an operator does beside the faults, with the real command-line tools. A command may fail, or be cut off.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use client::TopicPartition;
+
+use super::clients::{DEAD_LETTERS, SHARE_GROUP};
+use super::plan::{EXPIRING, PLAIN, QUEUE, TIERED, topic_options};
+use super::world::World;
+
+const NODE_COUNT_MAX: u8 = 6;
+const PARTITION_COUNT_MAX: i32 = 5;
+const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    AddPartitions,
+    ChangeSetting,
+    DeleteRecords,
+    RecreateTopic,
+    Balance,
+    Drain,
+    ElectLeaders,
+    Join,
+    Remove,
+    BackUp,
+}
+
+impl Action {
+    pub(super) const ALL: &[Action] = &[
+        Action::AddPartitions,
+        Action::ChangeSetting,
+        Action::DeleteRecords,
+        Action::RecreateTopic,
+        Action::Balance,
+        Action::Drain,
+        Action::ElectLeaders,
+        Action::Join,
+        Action::Remove,
+        Action::BackUp,
+    ];
+}
+
+pub(super) async fn create_topics(world: &World) {
+    let create = |topic, count, options: &str| format!("topic create {topic} --if-not-exists -p {count} {options}");
+    let mut lines = Vec::new();
+    for topic in &world.plan.topics {
+        let count = world.number(1..3) as i32;
+        lines.push(create(*topic, count, &topic_options(topic)));
+        world.ledger().add_partitions(topic, count);
+    }
+    if world.plan.topics.contains(&QUEUE) {
+        lines.push(create(DEAD_LETTERS, 1, "-c errors.deadletterqueue.group.enable=true -c retention.ms=-1"));
+        lines.push(format!(
+            "config set --group {SHARE_GROUP} share.auto.offset.reset=earliest share.record.lock.duration.ms=15000 \
+             errors.deadletterqueue.topic.name={DEAD_LETTERS} errors.deadletterqueue.copy.record.enable=true"
+        ));
+    }
+    for line in lines {
+        insist(world, &line, SETUP_TIMEOUT).await;
+    }
+}
+
+/// Repeats a command until it succeeds.
+pub(super) async fn insist(world: &World, line: &str, timeout: Duration) -> String {
+    let deadline = simos::elapsed() + timeout;
+    loop {
+        match world.command(line).await {
+            Ok(output) => return output,
+            Err(output) if simos::elapsed() > deadline => simos::fail(&format!("ottla {line} keeps failing: {output}")),
+            Err(_) => tokio::time::sleep(Duration::from_secs(2)).await,
+        }
+    }
+}
+
+pub(super) async fn act(world: Rc<World>) {
+    while world.pause(world.plan.action_pause_ms).await
+        && let Some(action) = world.pick(&world.plan.actions)
+    {
+        perform(&world, action).await;
+    }
+}
+
+async fn perform(world: &World, action: Action) -> Option<()> {
+    let topic = world.pick(&world.plan.topics)?;
+    let run = async |line: String| world.command(&line).await.ok();
+    match action {
+        Action::AddPartitions => {
+            let count = Some(world.ledger().partitions(topic).len() as i32 + 1)
+                .filter(|count| *count <= PARTITION_COUNT_MAX)?;
+            run(format!("topic grow {topic} --partitions {count}")).await?;
+            world.ledger().add_partitions(topic, count);
+        }
+        Action::ChangeSetting => {
+            let settings = [
+                "segment.ms=2000",
+                "segment.ms=60000",
+                "flush.messages=1",
+                "compression.type=lz4",
+                "index.interval.bytes=64",
+            ];
+            run(format!("config set --topic {topic} {}", world.pick(&settings)?)).await?;
+        }
+        Action::DeleteRecords if [PLAIN, EXPIRING, TIERED].contains(&topic) => {
+            let partition = world.pick(&world.ledger().partitions(topic))?;
+            delete_records(world, &partition).await;
+        }
+        Action::RecreateTopic => {
+            run("topic create temporary -p 2".to_owned()).await;
+            run("topic delete temporary".to_owned()).await;
+        }
+        Action::Balance => drop(run("cluster balance --execute --no-wait".to_owned()).await),
+        Action::Drain if world.nodes().len() > 3 => {
+            run(format!("cluster balance --drain {} --execute --no-wait", world.any_node().id)).await;
+        }
+        Action::ElectLeaders => {
+            run("kafka-leader-election --election-type preferred --all-topic-partitions".to_owned()).await;
+        }
+        Action::Join if world.next_node_id() <= NODE_COUNT_MAX => {
+            eprintln!("node {} joins", world.next_node_id());
+            world.add_member(world.next_node_id(), true);
+        }
+        // The first nodes stay, because the others and the clients name them.
+        Action::Remove if world.plan.node_count >= 3 => {
+            let node = Some(world.any_node()).filter(|node| node.id > world.plan.node_count)?;
+            node.is_leaving.set(true);
+            run(format!("cluster remove {} --no-wait", node.id)).await;
+        }
+        Action::BackUp if world.bucket.is_some() => {
+            let requested_at = simos::elapsed();
+            let output = run("backup now".to_owned()).await?;
+            note_restore_point(world, &output, requested_at);
+        }
+        Action::DeleteRecords | Action::Drain | Action::Join | Action::Remove | Action::BackUp => {}
+    }
+    Some(())
+}
+
+pub(super) fn note_restore_point(world: &World, output: &str, requested_at: Duration) {
+    let name = output.lines().find(|line| line.ends_with('Z') && !line.contains(' '));
+    let name = name.unwrap_or_else(|| simos::fail(&format!("ottla backup now named no restore point: {output}")));
+    world.restore_points.borrow_mut().push((name.to_owned(), requested_at));
+}
+
+async fn delete_records(world: &World, partition: &TopicPartition) {
+    let offset = world.number(0..world.ledger().end_offset(partition) as u64 + 1) as i64;
+    world.ledger().request_deletion(partition, offset);
+    let line = format!("topic purge {} --partition {} --before {offset}", partition.topic, partition.partition);
+    if world.command(&line).await.is_ok() {
+        world.ledger().confirm_deletion(partition, offset);
+    }
+}

@@ -1,0 +1,134 @@
+//! The second phase of a round: the cluster heals, and all its data is checked.
+
+use std::time::Duration;
+
+use client::{ClientError, Cluster, Producer};
+use protocol::ErrorCode;
+use protocol::records::Codec;
+use tokio::time::sleep;
+
+use super::clients::{commits, queue, reader};
+use super::damage::replace_disks;
+use super::operator::insist;
+use super::plan::QUEUE;
+use super::world::{World, ensure};
+
+const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Long enough for a pass of the scrubber and the repairs that it causes.
+const SCRUB_TIME: Duration = Duration::from_secs(15);
+/// The operator gives a damaged node new disks once it has refused to start this often.
+const REFUSALS_MAX: u32 = 3;
+
+pub(super) async fn heal_and_check(world: &World) {
+    world.nodes().iter().for_each(|node| node.failures.set(0));
+    await_health(world).await;
+    // Damage to a file that is read only at startup must show now, and not while the next round damages another node.
+    for node in world.nodes().iter().filter(|node| node.is_damaged.get()) {
+        eprintln!("restarting the damaged node {}", node.id);
+        drop(node.stop().await);
+        sleep(SCRUB_TIME).await;
+        await_health(world).await;
+        node.is_damaged.set(false);
+    }
+    for node in world.nodes().iter().filter(|node| node.is_leaving.get()) {
+        insist(world, &format!("cluster remove {} --if-present", node.id), HEALING_TIMEOUT).await;
+        node.retire();
+        await_health(world).await;
+    }
+    if world.has_lost_objects.get() {
+        world.restore_points.borrow_mut().clear();
+        insist(world, "backup now --full", HEALING_TIMEOUT).await;
+    }
+    persist(world, "doctor", async || check_doctor(world).await).await;
+    persist(world, "reading all data", async || check_data(world).await).await;
+}
+
+/// Repeats `attempt` until it succeeds. Leaders may still move, and retention may overtake a reader.
+pub(super) async fn persist<T>(world: &World, goal: &str, attempt: impl AsyncFn() -> Result<T, ClientError>) -> T {
+    let deadline = simos::elapsed() + HEALING_TIMEOUT;
+    loop {
+        match attempt().await {
+            Ok(result) => return result,
+            Err(error) if simos::elapsed() > deadline => {
+                let down = world.nodes().into_iter().filter(|node| node.failures.get() > 0);
+                let logs: String = down.map(|node| format!("\nnode {}: {}", node.id, node.last_lines(1))).collect();
+                simos::fail(&format!("{goal} keeps failing: {error}{logs}"))
+            }
+            Err(error) => eprintln!("{goal}: {error}"),
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn await_health(world: &World) {
+    persist(world, "healing", async || {
+        for node in world.nodes().iter().filter(|node| node.is_damaged.get() && node.failures.get() >= REFUSALS_MAX) {
+            eprintln!("node {} refuses to start, and gets new disks", node.id);
+            let _hold = node.stop().await;
+            replace_disks(world, node);
+            node.failures.set(0);
+        }
+        check_health(world).await
+    })
+    .await;
+}
+
+fn require(is_met: bool, what: String) -> Result<(), ClientError> {
+    let code = if is_met { ErrorCode::NONE } else { ErrorCode::UNKNOWN_SERVER_ERROR };
+    ClientError::check(what, code, Some("not healthy".to_owned()))
+}
+
+async fn check_doctor(world: &World) -> Result<(), ClientError> {
+    let Err(output) = world.command("doctor").await else { return Ok(()) };
+    let failures: Vec<_> = output.lines().filter(|line| line.starts_with("FAIL")).collect();
+    // An earlier restore point that lacks an object cannot be repaired, and doctor rightly says so until it expires.
+    let is_expected = |line: &&str| world.has_lost_objects.get() && line.contains("cannot delete expired objects");
+    require(!failures.is_empty() && failures.iter().all(is_expected), failures.join("\n"))
+}
+
+/// Succeeds if all nodes are brokers of the cluster, and all replicas are in sync.
+async fn check_health(world: &World) -> Result<(), ClientError> {
+    let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
+    for topic in cluster.topics(None).await? {
+        let topic = topic?;
+        for partition in &topic.partitions {
+            require(
+                partition.leader.is_some() && partition.isr.len() == partition.replicas.len(),
+                format!("{} {partition:?}", topic.name),
+            )?;
+        }
+    }
+    for node in world.nodes().iter().filter(|node| !node.is_leaving.get()) {
+        require(cluster.broker_ids().contains(&node.id.into()), format!("node {}", node.id))?;
+    }
+    Producer::idempotent(&cluster, Codec::None).await.map(drop)
+}
+
+async fn check_data(world: &World) -> Result<(), ClientError> {
+    let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
+    let partitions = world.ledger().all_partitions();
+    for partition in partitions {
+        let topic = cluster.topic(&partition.topic).await?;
+        let metadata = topic.partitions.get(partition.partition as usize);
+        let metadata = metadata.unwrap_or_else(|| simos::fail(&format!("{partition} no longer exists")));
+        for broker in &metadata.isr {
+            let read = match reader::read_replica(world, &cluster, &partition, *broker).await {
+                Err(error)
+                    if metadata.leader != Some(*broker) && error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER) =>
+                {
+                    continue;
+                }
+                read => read?,
+            };
+            let checked = world.ledger().check_replica(&partition, &read, simos::elapsed());
+            ensure(checked.map_err(|violation| format!("doctor is content, but on node {broker}, {violation}")));
+        }
+    }
+    let offset = commits::fetch(&cluster).await?;
+    ensure(world.ledger().commits.check(offset));
+    if world.plan.topics.contains(&QUEUE) {
+        queue::drain(world, &cluster).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,178 @@
+//! The state that the tasks of a run share.
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use simos::{Exit, Machine};
+use test_support::fake_s3::FakeS3;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::ledger::Ledger;
+use super::node::{Node, address, spawn_ottla};
+use super::plan::Plan;
+
+/// The machine of the clients, the operator and the bucket.
+pub(super) const TEST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 200);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
+const COMMAND_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(super) struct World {
+    pub(super) plan: Plan,
+    pub(super) machine: Machine,
+    pub(super) bucket: Option<FakeS3>,
+    /// The restore points that the operator has created, by name, and when each was requested.
+    pub(super) restore_points: RefCell<Vec<(String, Duration)>>,
+    /// The only node whose data may be destroyed in this round, so that an intact copy always remains.
+    pub(super) victim: Cell<u8>,
+    /// The only node whose clock may be wrong in this round.
+    pub(super) clock_victim: Cell<u8>,
+    pub(super) has_lost_objects: Cell<bool>,
+    nodes: RefCell<Vec<Rc<Node>>>,
+    ledger: RefCell<Ledger>,
+    random: RefCell<Rng>,
+    is_round_over: watch::Sender<bool>,
+    log_level: String,
+}
+
+impl World {
+    pub(super) fn new(seed: u64, machine: Machine, log_level: &str) -> World {
+        let mut random = Rng::with_seed(!seed);
+        let plan = Plan::draw(&mut random);
+        World {
+            bucket: plan.has_bucket.then(|| FakeS3::start_at(TEST_ADDRESS, seed)),
+            plan,
+            machine,
+            restore_points: RefCell::default(),
+            victim: Cell::new(0),
+            clock_victim: Cell::new(0),
+            has_lost_objects: Cell::new(false),
+            nodes: RefCell::default(),
+            ledger: RefCell::new(Ledger::new(super::plan::policy)),
+            random: RefCell::new(random),
+            is_round_over: watch::Sender::new(true),
+            log_level: log_level.to_owned(),
+        }
+    }
+
+    pub(super) fn ledger(&self) -> RefMut<'_, Ledger> {
+        self.ledger.borrow_mut()
+    }
+
+    pub(super) fn number(&self, range: Range<u64>) -> u64 {
+        self.random.borrow_mut().u64(range)
+    }
+
+    pub(super) fn one_in(&self, odds: u64) -> bool {
+        self.number(0..odds) == 0
+    }
+
+    pub(super) fn pick<T: Clone>(&self, items: &[T]) -> Option<T> {
+        self.random.borrow_mut().choice(items).cloned()
+    }
+
+    /// A number below `limit`, of which each order of magnitude is equally likely.
+    pub(super) fn magnitude(&self, limit: u64) -> u64 {
+        self.number(0..(limit >> self.number(0..u64::from(limit.max(2).ilog2()))).max(1))
+    }
+
+    /// The nodes that have not left the cluster.
+    pub(super) fn nodes(&self) -> Vec<Rc<Node>> {
+        self.nodes.borrow().iter().filter(|node| !node.is_retired()).cloned().collect()
+    }
+
+    pub(super) fn node(&self, id: u8) -> Option<Rc<Node>> {
+        self.nodes().into_iter().find(|node| node.id == id)
+    }
+
+    pub(super) fn any_node(&self) -> Rc<Node> {
+        self.pick(&self.nodes()).expect("the first nodes never leave")
+    }
+
+    pub(super) fn next_node_id(&self) -> u8 {
+        self.nodes.borrow().len() as u8 + 1
+    }
+
+    /// The addresses of the first nodes, beginning with a random one.
+    pub(super) fn bootstrap(&self) -> String {
+        let mut addresses: Vec<_> = (1..=self.plan.node_count).map(|id| format!("{}:9092", address(id))).collect();
+        self.random.borrow_mut().shuffle(&mut addresses);
+        addresses.join(",")
+    }
+
+    pub(super) fn bucket_url(&self) -> Option<String> {
+        self.bucket.as_ref().map(|bucket| bucket.url("cluster"))
+    }
+
+    /// Starts one of the first nodes, or one that joins them.
+    pub(super) fn add_member(&self, id: u8, is_joining: bool) {
+        let first: Vec<_> = (1..=self.plan.node_count).map(|id| address(id).to_string()).collect();
+        let mut arguments = match first.len() {
+            _ if is_joining => format!("--join {}", first.join(",")),
+            1 => String::new(),
+            _ => format!("--cluster {}", first.join(",")),
+        };
+        arguments.extend(self.bucket_url().map(|url| format!(" --set ottla.bucket={url}")));
+        self.nodes.borrow_mut().push(self.start_node(id, &arguments));
+    }
+
+    pub(super) fn start_node(&self, id: u8, arguments: &str) -> Rc<Node> {
+        let settings: String = self.plan.settings.iter().map(|setting| format!(" --set {setting}")).collect();
+        Node::start(id, &self.plan, &format!("{arguments}{settings} --set ottla.log.level={}", self.log_level))
+    }
+
+    /// Runs an `ottla` command against the cluster. Returns its output, as an error if it fails.
+    pub(super) async fn command(&self, line: &str) -> Result<String, String> {
+        eprintln!("$ ottla {line}");
+        let flag = if line.starts_with("kafka-") { "--bootstrap-server" } else { "-b" };
+        let process = spawn_ottla(self.machine, "operator", &format!("{line} {flag} {}", self.bootstrap()));
+        let deadline = simos::elapsed() + COMMAND_TIMEOUT;
+        while process.exit().is_none() && simos::elapsed() < deadline {
+            sleep(COMMAND_POLL_INTERVAL).await;
+        }
+        process.kill();
+        match process.exit() {
+            Some(Exit::Code(0)) => Ok(process.output()),
+            Some(Exit::Aborted | Exit::Code(2)) => simos::fail(&format!("ottla {line}: {}", process.output())),
+            _ => Err(process.output()),
+        }
+    }
+
+    pub(super) fn begin_round(&self, round: u32) {
+        // Topics have three replicas only if the cluster started with as many nodes.
+        let pick = || if self.plan.node_count >= 3 { self.any_node().id } else { 0 };
+        self.victim.set(pick());
+        self.clock_victim.set(pick());
+        eprintln!("ROUND {round}: node {} may lose data", self.victim.get());
+        self.is_round_over.send_replace(false);
+    }
+
+    pub(super) fn end_round(&self) {
+        eprintln!("the faults stop");
+        self.is_round_over.send_replace(true);
+    }
+
+    /// Runs `work`, and cancels it when the round ends.
+    pub(super) async fn during_round<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut is_over = self.is_round_over.subscribe();
+        tokio::select! {
+            biased;
+            _ = is_over.wait_for(|is_over| *is_over) => None,
+            result = work => Some(result),
+        }
+    }
+
+    /// Waits for up to `limit_ms`. Returns whether the round goes on.
+    pub(super) async fn pause(&self, limit_ms: u64) -> bool {
+        self.during_round(sleep(Duration::from_millis(self.number(0..limit_ms)))).await.is_some()
+    }
+}
+
+/// Fails the run if the ledger has found a violation.
+pub(super) fn ensure<T>(checked: Result<T, String>) -> T {
+    checked.unwrap_or_else(|violation| simos::fail(&violation))
+}
