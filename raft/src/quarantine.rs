@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use storage::{Disk, file_io};
+use storage::{Deletion, Disk, file_io, removal};
 
 use crate::dir_listing::list;
 use crate::error::RaftError;
@@ -35,8 +35,9 @@ fn create_target(disk: &dyn Disk, dir: &Path) -> Result<PathBuf, RaftError> {
     let mut numbers: Vec<u64> = names.iter().filter_map(|(name, _)| name.strip_prefix(PREFIX)?.parse().ok()).collect();
     numbers.sort_unstable();
     let path = |number: u64| dir.join(format!("{PREFIX}{number}"));
-    for number in numbers.iter().rev().skip(RETAINED_LOGS - 1) {
-        disk.remove_dir(&path(*number)).map_err(RaftError::io("remove", &path(*number)))?;
+    for (newer_count, number) in numbers.iter().rev().enumerate().skip(RETAINED_LOGS - 1) {
+        removal::remove_dir(disk, &path(*number), Deletion::Superseded { newer_count })
+            .map_err(RaftError::io("remove", &path(*number)))?;
     }
     let target = path(numbers.last().map_or(1, |last| last + 1));
     file_io::create_dir(disk, &target).map_err(RaftError::io("create", &target))?;

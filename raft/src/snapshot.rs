@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 use state::cluster::Image;
-use storage::Disk;
 use storage::file_io::{self, FileReader};
+use storage::{Deletion, Disk, removal};
 
 use crate::dir_listing::list;
 use crate::disk_frame::{self, FrameReader, ReadError, UncachedReader};
@@ -121,10 +121,9 @@ impl<W: Write> ChecksumWriter<'_, W> {
 }
 
 fn remove_old(disk: &dyn Disk, dir: &Path) {
-    let Ok(mut found) = list(disk, dir, SUFFIX) else { return };
-    found.truncate(found.len().saturating_sub(RETAINED_SNAPSHOTS));
-    for path in found {
-        if let Err(error) = disk.remove_file(&path) {
+    let Ok(found) = list(disk, dir, SUFFIX) else { return };
+    for (newer_count, path) in found.iter().rev().enumerate().skip(RETAINED_SNAPSHOTS) {
+        if let Err(error) = removal::remove_file(disk, path, Deletion::Superseded { newer_count }) {
             tracing::warn!(%error, path = %path.display(), "failed to delete an old metadata snapshot");
         }
     }

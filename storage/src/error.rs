@@ -53,6 +53,9 @@ pub enum StorageError {
          broker"
     )]
     Poisoned,
+    /// No rule of the crate `deletion` allows a deletion.
+    #[error("the deletion is not safe")]
+    UnsafeDeletion,
     /// Another process uses the directory.
     #[error("{} is in use by another process; stop it, or set log.dirs to another directory", path.display())]
     Locked {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
+use crate::{Deletion, removal};
 
 /// The suffix of a temporary file. Such a file can be discarded after a crash.
 pub const TEMP_SUFFIX: &str = ".tmp";
@@ -146,7 +147,7 @@ pub(crate) fn write_replacement(
     temp_path.push(TEMP_SUFFIX);
     let temp_path = PathBuf::from(temp_path);
     let file = disk.open(&temp_path, true)?;
-    file.truncate(0)?;
+    removal::truncate_derived(&*file, &temp_path, 0)?;
     let mut out = FileWriter::buffered(Arc::clone(&file), 0);
     write(&mut out)?;
     out.flush()?;
@@ -164,23 +165,25 @@ pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> i
     // Skip the truncation of an empty file: ext4 starts writeback when a file is closed after a truncation to zero,
     // even if it was already empty.
     if !file.is_empty()? {
-        file.truncate(0)?;
+        removal::truncate_derived(&*file, temporary, 0)?;
     }
     file.write_at(content, 0)?;
     disk.rename(temporary, path)
 }
 
-/// Removes a file if it exists.
+/// Removes a file that holds no records, if it exists.
 pub fn remove_if_exists(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    match disk.remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
+    removal::remove_file(disk, path, Deletion::NoRecords { path })
 }
 
 /// Like [`remove_if_exists`], but the error names the file.
 pub(crate) fn remove_file(disk: &dyn Disk, path: &Path) -> Result<(), StorageError> {
     remove_if_exists(disk, path).map_err(StorageError::io("remove", path))
+}
+
+/// Like [`remove_file`], for a segment's data file.
+pub(crate) fn remove_records(disk: &dyn Disk, path: &Path, deletion: Deletion<'_>) -> Result<(), StorageError> {
+    removal::remove_file(disk, path, deletion).map_err(StorageError::io("remove", path))
 }
 
 /// Returns the parent directory, or `.` for a bare file name.

@@ -14,6 +14,7 @@
 //! - `producers/` and `metadata_files/`: the state that is kept beside a log's segments.
 //! - `segment/`: one data file and its indexes.
 //! - `file_io.rs`: whole-file helpers.
+//! - `removal.rs`: the gate that every removal and truncation of a file passes.
 //! - `disk/`: the only interface to the file system.
 
 mod batch_scan;
@@ -32,6 +33,7 @@ mod metadata_files;
 mod mutex;
 mod parallel_io;
 mod producers;
+pub mod removal;
 pub mod salvage;
 mod segment;
 pub mod spill;
@@ -40,6 +42,7 @@ mod topic_partition;
 pub use batch_scan::{ScannedBatch, scan_batches};
 pub use batch_validation::AppendOrigin;
 pub use config::{LogConfig, SharedLimits};
+pub use deletion::Deletion;
 pub use disk::fail_stop::{LogDirState, OfflineReason};
 pub use disk::in_flight::{PendingOperation, slowest_disk_operation};
 pub use disk::syncfs::FileSystem;

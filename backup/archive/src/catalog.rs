@@ -29,11 +29,6 @@ impl Archive {
         self.get_small(&generation_key(name)).await
     }
 
-    /// Removes the description of a generation that has no other objects.
-    pub async fn remove_unused_generation(&self, name: &str) -> Result<(), ArchiveError> {
-        Ok(self.bucket().delete(vec![generation_key(name)]).await?)
-    }
-
     /// Lists the generations that have a description.
     pub async fn generation_names(&self) -> Result<Vec<String>, ArchiveError> {
         let mut names = Vec::new();

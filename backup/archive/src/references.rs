@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use deletion::Deletion;
 use protocol::Uuid;
 use state::cluster::{PartitionBackup, PartitionId};
 
@@ -26,12 +27,20 @@ pub(crate) struct References {
 }
 
 impl References {
-    /// Whether this point or a later one may need a slice of its own generation.
-    pub(crate) fn needs_own(&self, slice: &SliceKey<'_>) -> bool {
+    /// Describes the deletion of a slice of this point's generation, once this is its oldest point.
+    pub(crate) fn expiry_of(&self, slice: &SliceKey<'_>, is_inherited: bool) -> Deletion<'static> {
         match self.slices.get(&slice.partition) {
-            Some(used) => (slice.revision, slice.offsets.end) > (used.revision, used.start_offset),
+            Some(used) => Deletion::ExpiredSlice {
+                end: (slice.revision, slice.offsets.end),
+                oldest_start: (used.revision, used.start_offset),
+                is_inherited,
+            },
             // A topic that the point lacks was deleted before it, unless the slice is newer than the point.
-            None => self.topic_ids.contains(&slice.partition.topic_id) || slice.point_number >= self.point.number,
+            None => Deletion::ExpiredObject {
+                point: slice.point_number,
+                oldest_point: self.point.number,
+                is_used: is_inherited || self.topic_ids.contains(&slice.partition.topic_id),
+            },
         }
     }
 

@@ -2,12 +2,13 @@
 //!
 //! No decision about a slice depends on a clock (`references.rs`). Points are deleted before the objects that they use.
 
-use bucket::ObjectInfo;
+use deletion::Deletion;
 
 use crate::catalog::Catalog;
 use crate::error::ArchiveError;
-use crate::keys::{PointKey, SliceKey, shared_point_number};
+use crate::keys::{PointKey, shared_point_number};
 use crate::references::References;
+use crate::removal::SweepReport;
 use crate::store::Archive;
 
 /// One gap between restore points counts as at most the retention divided by this.
@@ -39,15 +40,6 @@ impl Expiry {
     }
 }
 
-/// The result of a sweep.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SweepReport {
-    pub deleted_objects: u64,
-    pub deleted_bytes: u64,
-    /// A generation because of which nothing was deleted: it has no restore point yet, and may need any object.
-    pub waits_for: Option<String>,
-}
-
 impl Archive {
     /// Deletes what `generation` does not need in order to be restored to any time within the retention, and what its
     /// descendants do not need either.
@@ -66,15 +58,14 @@ impl Archive {
         let oldest = self.references(&points[expiry.expired_count(points)]).await?;
         let sources = descendants.known.iter().filter(|descendant| descendant.is_restoring());
         let kept: Vec<&References> = sources.map(|descendant| &descendant.references).chain([&oldest]).collect();
-        let expired = points.iter().filter(|key| **key < oldest.point && kept.iter().all(|kept| kept.point != **key));
-        self.delete_points(expired.map(PointKey::to_string).collect(), &mut report).await?;
-        let is_unused = |key: &str| {
-            shared_point_number(key).is_some_and(|number| number < oldest.point.number)
-                && kept.iter().all(|kept| !kept.shared_keys.contains(key))
+        let expired = |point, is_used| Deletion::ExpiredObject { point, oldest_point: oldest.point.number, is_used };
+        let point_reason = |key: &PointKey| expired(key.number, kept.iter().any(|kept| kept.point == *key));
+        self.delete_points(points, &point_reason, &mut report).await?;
+        let shared_reason = |key: &str| {
+            Some(expired(shared_point_number(key)?, kept.iter().any(|kept| kept.shared_keys.contains(key))))
         };
-        self.delete_where(&format!("shared/{generation}"), &is_unused, &mut report).await?;
-        self.delete_slices(generation, &|slice| oldest.needs_own(slice) || descendants.need(slice), &mut report)
-            .await?;
+        self.delete_objects(&format!("shared/{generation}"), &shared_reason, &mut report).await?;
+        self.delete_slices(generation, &|slice| oldest.expiry_of(slice, descendants.need(slice)), &mut report).await?;
         self.sweep_deleted(catalog, catalog.ancestors(generation), expiry.now_ms, &mut report).await?;
         Ok(report)
     }
@@ -90,41 +81,14 @@ impl Archive {
         for generation in generations {
             if !catalog.generations.contains_key(generation) {
                 let descendants = self.descendants(catalog, generation, now_ms).await?;
-                self.delete_slices(generation, &|slice| descendants.need(slice), report).await?;
+                self.delete_slices(
+                    generation,
+                    &|slice| Deletion::Abandoned { is_used: descendants.need(slice) },
+                    report,
+                )
+                .await?;
             }
         }
         Ok(())
-    }
-
-    pub(crate) async fn delete_points(&self, keys: Vec<String>, report: &mut SweepReport) -> Result<(), ArchiveError> {
-        report.deleted_objects += keys.len() as u64;
-        Ok(self.bucket().delete(keys).await?)
-    }
-
-    pub(crate) async fn delete_slices(
-        &self,
-        generation: &str,
-        is_needed: &(dyn Fn(&SliceKey<'_>) -> bool + Sync),
-        report: &mut SweepReport,
-    ) -> Result<(), ArchiveError> {
-        let is_unused = |key: &str| SliceKey::parse(key).is_some_and(|slice| !is_needed(&slice));
-        self.delete_where(&format!("slices/{generation}"), &is_unused, report).await
-    }
-
-    pub(crate) async fn delete_where(
-        &self,
-        directory: &str,
-        is_unused: &(dyn Fn(&str) -> bool + Sync),
-        report: &mut SweepReport,
-    ) -> Result<(), ArchiveError> {
-        let mut selects = |object: &ObjectInfo| {
-            let is_selected = is_unused(&object.key);
-            if is_selected {
-                report.deleted_objects += 1;
-                report.deleted_bytes += object.size_bytes;
-            }
-            is_selected
-        };
-        Ok(self.bucket().delete_where(directory, &mut selects).await?)
     }
 }

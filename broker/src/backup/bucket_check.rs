@@ -124,7 +124,7 @@ impl BucketCheck {
         let request = Request::FindObject { generation: generation.to_owned(), key: key.clone() };
         let responses = join_all(others.iter().map(|id| send_to_peer(&self.cluster, *id, &request))).await;
         // If this fails, a sweep deletes the object.
-        let _ = archive.bucket().delete(vec![key]).await;
+        let _ = archive.delete_abandoned(key).await;
         for (id, response) in others.into_iter().zip(responses) {
             match response {
                 Ok(Response::Found(false)) => {

@@ -15,7 +15,7 @@ use super::slices::Uploader;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
 use crate::memory::blocking;
-use crate::partition::Partition;
+use crate::partition::{Partition, Trim};
 use crate::remote::{Activity, RemoteCounter};
 
 pub(super) async fn run(uploader: Arc<Uploader>) {
@@ -66,7 +66,9 @@ async fn apply(uploader: &Uploader, partition: &Arc<Partition>, tier: &Partition
         uploader.remote.stats.add(Some(partition.key().0), RemoteCounter::DeleteRequests, 1);
         let partition = Arc::clone(partition);
         // If this fails, log maintenance repeats it and reports the error.
-        let _ = disk_pool::run(WriterClass::Administrators, move || partition.delete_records(offset)).await;
+        let _ =
+            disk_pool::run(WriterClass::Administrators, move || partition.delete_records(offset, Trim::TieredStart))
+                .await;
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use crate::backup::delete_tiered_records;
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
 use crate::error::storage_error_code;
-use crate::partition::{LocalDir, Partition};
+use crate::partition::{LocalDir, Partition, Trim};
 
 /// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
@@ -113,7 +113,8 @@ async fn delete(
     }
     delete_tiered_records(context.broker.cluster(), &partition, offset).await?;
     let target = Arc::clone(&partition);
-    let result = disk_pool::run(WriterClass::Administrators, move || target.delete_records(offset)).await;
+    let result =
+        disk_pool::run(WriterClass::Administrators, move || target.delete_records(offset, Trim::Request)).await;
     match result {
         // The local log of a tiered partition may start later than the partition.
         Ok(Ok(local_start)) => Ok((Arc::clone(&partition), local_start.min(partition.log_start_offset()))),

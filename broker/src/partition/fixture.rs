@@ -136,8 +136,8 @@ impl DiskFile for GatedFile {
     fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
         self.file.reserve(position, length)
     }
-    fn truncate(&self, length: u64) -> io::Result<()> {
-        self.file.truncate(length)
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        self.file.set_len(length)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The broker's partitions: each combines a log, a replication role and the requests waiting on it.
 
 mod append;
+mod deletion;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod flushing;
@@ -31,6 +32,7 @@ use crate::config::{SchemaValidation, TopicConfig};
 use crate::remote::RemoteStorage;
 
 pub(crate) use append::{AppendJob, ResponseIndex, append_batches, try_append_inline};
+pub(crate) use deletion::Trim;
 pub(crate) use flushing::checkpoints::run_checkpointer;
 pub(crate) use flushing::flusher::{FLUSH_STATS, Flusher};
 pub(crate) use flushing::journal::run_journal;

@@ -319,10 +319,10 @@ impl Partitions {
         &self.shared.replication_queues
     }
 
-    pub(super) fn delete(&self, partition: &Arc<Partition>) {
+    pub(super) fn delete(&self, image: &Image, partition: &Arc<Partition>) {
         self.open.remove(&(partition.topic_id, partition.index));
         partition.on_removed();
-        match partition.dir().log_dir.delete_log(partition.log()) {
+        match partition.delete_unassigned(image) {
             // Log only at debug level, because the topic's deletion is already logged once for all its partitions.
             Ok(()) => debug!(%partition, "partition log deleted"),
             Err(error) => {

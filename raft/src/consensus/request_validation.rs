@@ -102,7 +102,7 @@ pub(crate) async fn receive_snapshot(
         Err(error) => Err(error),
     };
     let disk = Arc::clone(&node.disk);
-    if let Err(error) = blocking(move || disk.remove_file(&path)).await.flatten() {
+    if let Err(error) = blocking(move || storage::file_io::remove_if_exists(&*disk, &path)).await.flatten() {
         tracing::warn!(%error, "failed to delete a received snapshot; the next start deletes it");
     }
     reply

@@ -56,7 +56,7 @@ impl SecretRollout {
     /// afresh. Blocks on disk I/O.
     pub(crate) fn remove_file(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         let path = dir.join(FILE_NAME);
-        disk.remove_file(&path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
+        file_io::remove_if_exists(disk, &path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
     }
 
     pub(crate) fn load(&self, pending: NodeIds) {

@@ -205,9 +205,10 @@ impl Replay<'_> {
         let file = self.open(path)?;
         let length = file.len().map_err(RaftError::io("read", path))?;
         self.check_only_unflushed_is_missing(path, number, &end)?;
-        let mut bytes = end.position;
+        let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
+        let (mut bytes, flushed_bytes) = (end.position, flushed.map_or(0, |durable| durable.offset));
         if length > bytes {
-            file.truncate(bytes).map_err(RaftError::io("truncate", path))?;
+            storage::removal::truncate(&*file, path, bytes, flushed_bytes).map_err(RaftError::io("truncate", path))?;
         }
         if bytes == 0 {
             // The crash happened after the file was created but before its first records (the prologue) were flushed,
@@ -224,9 +225,7 @@ impl Replay<'_> {
         // Flush the records after the checkpoint: they are treated as durable from here on, but after a process kill
         // they may be only in the page cache. Rewrite them first, because after a failed flush the kernel keeps the
         // pages but marks them clean.
-        let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
-        let unflushed = flushed.map_or(0, |durable| durable.offset)..bytes;
-        file_io::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
+        file_io::rewrite_and_sync(&*file, flushed_bytes..bytes).map_err(RaftError::io("flush", path))?;
         self.state.set_active_bytes(bytes);
         Ok((ActiveFile { file, number, bytes }, length - end.position))
     }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use state::cluster::{Command, MetadataVersion};
-use storage::{Disk, DiskFile};
+use storage::{Deletion, Disk, DiskFile, removal};
 use tokio::sync::oneshot;
 
 use super::checkpoint::Checkpoint;
@@ -290,6 +290,9 @@ impl RaftLogStorage<TypeConfig> for WalStore {
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
+        let conflict =
+            Deletion::MetadataConflict { from: log_id.index, committed: self.committed().map(|id| id.index) };
+        removal::permit(&"the metadata log", conflict).map_err(|error| write_failed(io::Error::other(error)))?;
         let purged = self.state().purged;
         let last = match log_id.index.checked_sub(1) {
             Some(before) if purged.is_none_or(|purged| purged.index < before) => {

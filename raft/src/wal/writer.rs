@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use openraft::storage::LogFlushed;
 use state::cluster::MetadataVersion;
-use storage::{Disk, DiskFile, file_io};
+use storage::{Deletion, Disk, DiskFile, file_io, removal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -268,11 +268,9 @@ impl WriterThread {
         self.active = ActiveFile { file: disk.open(&new, false)?, number, bytes: content.len() as u64 };
         // The checkpoint file may have been deleted too.
         self.checkpoint_file = self.checkpoint.open(disk, &self.dir, true).map_err(io::Error::other)?;
-        for old in dir_listing::list(disk, &self.dir, ".log").map_err(io::Error::other)? {
-            if old != new {
-                file_io::remove_if_exists(disk, &old)?;
-            }
-        }
+        let files = dir_listing::list(disk, &self.dir, ".log").map_err(io::Error::other)?;
+        let superseded = Deletion::Superseded { newer_count: usize::from(files.contains(&new)) };
+        files.iter().filter(|old| **old != new).try_for_each(|old| removal::remove_file(disk, old, superseded))?;
         disk.sync_dir(&self.dir)
     }
 
@@ -293,7 +291,8 @@ impl WriterThread {
             }
             for number in job.plan.obsolete {
                 let path = path(&self.dir, number);
-                if let Err(error) = self.disk.remove_file(&path) {
+                let newer_count = usize::try_from(self.active.number.saturating_sub(number)).unwrap_or(usize::MAX);
+                if let Err(error) = removal::remove_file(&*self.disk, &path, Deletion::Superseded { newer_count }) {
                     tracing::warn!(%error, path = %path.display(), "failed to delete an old metadata log file");
                 }
             }

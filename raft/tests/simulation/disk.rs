@@ -139,7 +139,7 @@ impl DiskFile for VolumeFile {
         self.0.reserve(position, length)
     }
 
-    fn truncate(&self, length: u64) -> io::Result<()> {
-        self.0.truncate(length)
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        self.0.set_len(length)
     }
 }

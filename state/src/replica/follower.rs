@@ -105,6 +105,11 @@ impl PartitionFollower {
         self.guard = guard;
     }
 
+    /// Whether the leader may lack committed records, as far as the metadata can tell.
+    pub fn may_follow_unclean_leader(&self) -> bool {
+        matches!(self.guard, TruncationGuard::Off | TruncationGuard::Committed { unclean_epoch: Some(_) })
+    }
+
     /// Caps the high watermark at `log_end`. Call it before appending records that did not come from the leader. Such
     /// records count as committed only after the leader has accepted a fetch at an offset beyond them.
     pub fn limit_high_watermark(&mut self, log_end: i64) {
@@ -119,6 +124,11 @@ impl PartitionFollower {
     /// The follower's high watermark: the leader's, clamped to the local log.
     pub fn high_watermark(&self, log: LogRange) -> i64 {
         self.leader_high_watermark.clamp(log.start, log.end)
+    }
+
+    /// The log start offset that the leader last reported.
+    pub fn leader_log_start(&self) -> i64 {
+        self.leader_log_start
     }
 
     /// The log start offset to adopt: the leader's, capped at the follower's high watermark.

@@ -345,7 +345,7 @@ impl DiskFile for SimFile {
         self.change(|content, _| content.reserve((position + length) as usize))
     }
 
-    fn truncate(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> io::Result<()> {
         self.change(|content, stale_data| {
             stale_data.add(content.bytes().get(length as usize..).unwrap_or_default());
             content.truncate(length as usize);

@@ -70,8 +70,9 @@ impl DirSet {
         }
         let has_files = frozen.copy_remainder(&mut future)?;
         let moved = target.adopt_future_log(log, has_files.then_some(&future));
+        let is_assigned_to = |id| self.entry(key).is_some_and(|entry| entry.dir == id);
         let discard_copy = || {
-            if let Err(error) = target.delete_partition_dir(partition) {
+            if let Err(error) = target.delete_partition_dir(partition, is_assigned_to(target_id)) {
                 warn!(%partition, %error, "failed to delete the copy of a replica; it is deleted at the next start");
             }
         };
@@ -87,7 +88,7 @@ impl DirSet {
             return Err(failure.error);
         }
         frozen.hand_over(moved, publish);
-        if let Err(error) = source.delete_partition_dir(partition) {
+        if let Err(error) = source.delete_partition_dir(partition, is_assigned_to(source_id)) {
             warn!(%partition, %error, "failed to delete the old copy of a moved replica; it is deleted at the next start");
         }
         Ok(None)

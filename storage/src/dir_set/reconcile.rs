@@ -25,17 +25,20 @@ struct Changes<'a> {
 
 impl Changes<'_> {
     /// Makes the changes that concern `dir`, which is at `position` in `log.dirs`.
-    fn apply(&self, position: usize, dir: &LogDir) -> Result<(), StorageError> {
-        let in_dir = |copies: &'_ [(usize, &Replica)]| -> Vec<_> {
-            copies.iter().filter(|(at, _)| *at == position).map(|(_, replica)| replica.partition.clone()).collect()
-        };
+    fn apply(
+        &self,
+        position: usize,
+        dir: &LogDir,
+        is_assigned_here: impl Fn(&Replica) -> bool,
+    ) -> Result<(), StorageError> {
         dir.remove_future_logs()?;
-        for partition in in_dir(&self.outdated) {
+        for (_, replica) in self.outdated.iter().filter(|(at, _)| *at == position) {
+            let partition = &replica.partition;
             info!(%partition, dir = %dir.path().display(), "deleting the copy that an interrupted move left behind");
-            dir.delete_partition_dir(&partition)?;
+            dir.delete_partition_dir(partition, is_assigned_here(replica))?;
         }
-        for partition in in_dir(&self.stray) {
-            if let Some(aside) = dir.set_aside(&partition)? {
+        for (_, Replica { partition, .. }) in self.stray.iter().filter(|(at, _)| *at == position) {
+            if let Some(aside) = dir.set_aside(partition)? {
                 warn!(
                     %partition, dir = %aside.display(),
                     "stray partition directory set aside: the replica belongs to another log directory; remove it \
@@ -88,7 +91,8 @@ impl DirSet {
         }
         // The table forgets the losses and the outdated copies, so the directories must change first.
         let opened_count = self.opened().count();
-        self.prepare_each(|position, dir| changes.apply(position, dir))?;
+        let home = |replica: &Replica| self.position_of(table.replicas.get(&replica.key())?.dir);
+        self.prepare_each(|position, dir| changes.apply(position, dir, |replica| home(replica) == Some(position)))?;
         if self.opened().count() < opened_count {
             // The new table may rely on changes that failed, so start over without their directory.
             return self.reconcile(replicas, is_cordoned);

@@ -123,7 +123,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Preallocates space without changing the file's length, so that appends need no allocation.
     fn reserve(&self, position: u64, length: u64) -> io::Result<()>;
     /// Truncates the file and releases preallocated space beyond the new end.
-    fn truncate(&self, length: u64) -> io::Result<()>;
+    fn set_len(&self, length: u64) -> io::Result<()>;
 }
 
 /// The operating system's file system.
@@ -309,7 +309,7 @@ impl DiskFile for OsFile {
         }
     }
 
-    fn truncate(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("truncating", Arc::clone(&self.path), 0);
         self.file.set_len(length)
     }

@@ -22,6 +22,7 @@ use super::frame::{AlignedBuffer, BLOCK_BYTES, FRAME_MAX_BYTES};
 use super::ring_end::{FILLER, RingEnd, SECTOR_BYTES};
 use crate::disk::{Disk, DiskFile};
 use crate::file_io::read_exact;
+use crate::removal;
 
 const MAGIC: &[u8; 8] = b"OTTLAJNL";
 const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];
@@ -104,7 +105,7 @@ impl JournalFile {
     ) -> io::Result<JournalFile> {
         let capacity = size_bytes.saturating_sub(RING_START).max(1).next_multiple_of(BLOCK_BYTES as u64);
         let (file, end) = (disk.open_uncached(path)?, RING_START + capacity);
-        file.truncate(0)?;
+        removal::truncate_derived(&*file, path, 0)?;
         file.reserve(0, end)?;
         let mut filler = AlignedBuffer::new(FRAME_MAX_BYTES);
         filler.bytes()[RING_START as usize..].fill(FILLER);
@@ -150,9 +151,9 @@ impl JournalFile {
     }
 
     /// Durably discards all frames, and releases the ring's disk space.
-    pub(super) fn clear(&self) -> io::Result<()> {
+    pub(super) fn clear(&self, path: &Path) -> io::Result<()> {
         self.write_header(&Header { capacity: 0, ..self.header.clone() })?;
-        self.file.truncate(RING_START)
+        removal::truncate_derived(&*self.file, path, RING_START)
     }
 
     fn write_header(&self, header: &Header) -> io::Result<()> {

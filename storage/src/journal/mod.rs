@@ -32,6 +32,7 @@ use crate::error::StorageError;
 use crate::file_io::remove_file;
 use crate::mutex::lock;
 use crate::segment::Segment;
+use crate::{Deletion, removal};
 use crate::{format_version, parallel_io};
 use file::JournalFile;
 use frame::FrameBuilder;
@@ -241,10 +242,13 @@ impl Journal {
         self.capacity.store(0, Ordering::Release);
         self.checkpoint_locked(CheckpointScope::All)?;
         let Some(ring) = lock(&self.ring).take() else { return Ok(()) };
+        let (path, tail) = (self.path(), self.tail.load(Ordering::Acquire));
+        removal::permit(&path.display(), Deletion::EmptyJournal { tail, head: self.written_bytes() })
+            .map_err(|error| self.fail(error))?;
         // Release the file's space first, because `remove_files` needs free space to rewrite the format version. A
         // failure takes the log directory offline: it leaves a journal file that `create` must not overwrite while the
         // format version still says that the directory has a journal.
-        let cleared = ring.file.clear().map_err(StorageError::io("write", &self.path()));
+        let cleared = ring.file.clear(&path).map_err(StorageError::io("write", &path));
         cleared.and_then(|()| remove_files(&*self.disk, &self.dir)).map_err(|error| self.fail(error))
     }
 

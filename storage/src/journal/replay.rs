@@ -101,7 +101,7 @@ pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     // journal open it. Otherwise a crash could leave the lower version next to a journal with entries, and such a
     // release could then truncate the logs that those entries belong to.
     if let (_, Some(journal)) = open(disk, &path)? {
-        journal.clear().map_err(StorageError::io("write", &path))?;
+        journal.clear(&path).map_err(StorageError::io("write", &path))?;
     }
     remove_files(disk, dir)
 }

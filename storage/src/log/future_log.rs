@@ -14,9 +14,10 @@ use super::recovery::LEFTOVER_SUFFIXES;
 use super::{PartitionLog, WriterState};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::file_io::{read_exact, remove_file};
+use crate::file_io::{read_exact, remove_records};
 use crate::mutex::lock;
 use crate::segment::{INDEX_SUFFIXES, Segment, file_name, parse_file_offset};
+use crate::{Deletion, removal};
 
 const BUFFER_BYTES: u64 = 256 << 10;
 
@@ -120,7 +121,8 @@ impl FutureLog {
         let outdated = self.copies.iter().filter(|(base, copy)| !is_valid(**base, copy));
         for base in outdated.map(|(base, _)| *base).collect::<Vec<_>>() {
             for suffix in INDEX_SUFFIXES.iter().chain(&[".log"]) {
-                remove_file(&*self.disk, &self.dir.join(file_name(base, suffix)))?;
+                let path = &self.dir.join(file_name(base, suffix));
+                remove_records(&*self.disk, path, Deletion::UnfinishedCopy { path })?;
             }
             self.copies.remove(&base);
         }
@@ -170,7 +172,7 @@ impl FutureLog {
 impl Drop for FutureLog {
     fn drop(&mut self) {
         // The directory is gone if the move has finished. After any other failure, the next start removes it.
-        let _ = self.disk.remove_dir(&self.dir);
+        let _ = removal::remove_dir(&*self.disk, &self.dir, Deletion::UnfinishedCopy { path: &self.dir });
     }
 }
 
@@ -195,7 +197,7 @@ fn is_current(log: &PartitionLog, view: &SegmentView) -> bool {
 
 /// Copies a whole file durably, if it exists.
 fn copy_file(from_disk: &dyn Disk, from: &Path, to_disk: &dyn Disk, to: &Path) -> Result<(), StorageError> {
-    remove_file(to_disk, to)?;
+    remove_records(to_disk, to, Deletion::UnfinishedCopy { path: to })?;
     let source = match from_disk.open(from, false) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         opened => opened.map_err(StorageError::io("open", from))?,

@@ -40,11 +40,12 @@ use protocol::Uuid;
 use protocol::wire::Records;
 use tracing::warn;
 
+use crate::Deletion;
 use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::disk::fail_stop::LogDirState;
 use crate::error::StorageError;
-use crate::file_io::remove_file;
+use crate::file_io::remove_records;
 use crate::journal::Journal;
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
@@ -376,7 +377,8 @@ impl PartitionLog {
         if self.segments().last().is_none_or(|active| active.base_offset() == base) {
             return;
         }
-        match remove_file(&*self.shared.disk, &self.dir.join(file_name(base, ".log"))) {
+        let unwritten = Deletion::BeyondEnd { from: base.unsigned_abs(), end: self.log_end_offset().unsigned_abs() };
+        match remove_records(&*self.shared.disk, &self.dir.join(file_name(base, ".log")), unwritten) {
             // The next flush makes the removal durable.
             Ok(()) => self.unsynced_names.mark(deferred_sync::FILES),
             Err(_) => self.poison(),

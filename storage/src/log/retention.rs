@@ -74,12 +74,7 @@ impl PartitionLog {
         let mut writer = lock(&self.writer);
         self.check_open()?;
         let segments = self.segments();
-        let mut delete_count = self.count_segments_below(self.log_start_offset());
-        if config.delete {
-            delete_count =
-                delete_count.max(count_expired(&segments, config, now_ms)).max(count_over_size(&segments, config));
-        }
-        delete_count = delete_count.min(self.count_committed_segments(&segments));
+        let mut delete_count = self.count_deletable(&segments, config, now_ms);
         if delete_count == segments.len() && delete_count > 0 {
             if segments.last().is_some_and(|active| active.size() == 0) {
                 delete_count -= 1;
@@ -94,6 +89,22 @@ impl PartitionLog {
             self.delete_oldest_segments(delete_count)?;
         }
         Ok(delete_count)
+    }
+
+    /// Returns the offset below which the retention limits of `config` would remove segments now.
+    pub fn expired_end_offset(&self, config: &LogConfig, now_ms: i64) -> i64 {
+        let _writer = lock(&self.writer);
+        let segments = self.segments();
+        let first_kept = segments.get(self.count_deletable(&segments, config, now_ms));
+        first_kept.map_or(self.log_end_offset(), |segment| segment.base_offset())
+    }
+
+    fn count_deletable(&self, segments: &[Arc<Segment>], config: &LogConfig, now_ms: i64) -> usize {
+        let mut count = self.count_segments_below(self.log_start_offset());
+        if config.delete {
+            count = count.max(count_expired(segments, config, now_ms)).max(count_over_size(segments, config));
+        }
+        count.min(self.count_committed_segments(segments))
     }
 
     /// Returns the closed, fully committed segments, oldest first. Empty if `cleanup.policy` lacks `delete` or the log

@@ -1,7 +1,6 @@
-//! Support for logs that are copied to remote storage: local eviction, and starting a replica at the end of the copy.
+//! Support for logs that are copied to remote storage: their sizes, and starting a replica at the end of the copy.
 
 use super::PartitionLog;
-use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::file_io::write_file;
 use crate::mutex::lock;
@@ -17,22 +16,6 @@ pub struct LocalRetention {
 }
 
 impl PartitionLog {
-    /// Replaces [`PartitionLog::apply_retention_below`] for a tiered log: removes only segments below `uploaded_end_offset`.
-    /// An active segment that exceeds the limits is rolled, so that a later call can remove it.
-    pub fn apply_local_retention(
-        &self,
-        retention: LocalRetention,
-        uploaded_end_offset: i64,
-        now_ms: i64,
-    ) -> Result<usize, StorageError> {
-        if retention.size_bytes.is_some_and(|limit| self.active_segment().1 > limit) {
-            self.roll_if_not_empty(now_ms)?;
-        }
-        let (retention_ms, retention_bytes) = (retention.age_ms, retention.size_bytes);
-        let config = LogConfig { retention_ms, retention_bytes, delete: true, ..LogConfig::clone(&self.config()) };
-        self.apply_retention_below(&config, uploaded_end_offset, now_ms)
-    }
-
     /// Closes the active segment if it has records. Blocks on disk I/O.
     pub fn roll_if_not_empty(&self, now_ms: i64) -> Result<(), StorageError> {
         let mut writer = lock(&self.writer);

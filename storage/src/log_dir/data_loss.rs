@@ -20,6 +20,7 @@ use crate::log::recovery::torn_tail::InvalidTail;
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::partition_metadata;
 use crate::producers::remove_snapshots_beyond;
+use crate::removal;
 use crate::segment::intact_batches::{segment_bases, visit_intact, visit_intact_from};
 use crate::segment::{INDEX_SUFFIXES, file_name};
 use crate::topic_partition::TopicPartition;
@@ -173,8 +174,7 @@ impl LogDir {
         let copy = InvalidTail::open(disk, &dir, base, tail.intact_bytes, tail.intact_end_offset)?.keep_copy(wall_ms());
         warn!(%partition, offset = tail.intact_end_offset, copy, "removing damaged records from the log");
         if !tail.has_hole {
-            return file
-                .truncate(tail.intact_bytes)
+            return removal::truncate(&*file, &path, tail.intact_bytes, tail.intact_bytes)
                 .and_then(|()| file.sync())
                 .map_err(StorageError::io("truncate", &path));
         }

@@ -39,6 +39,7 @@ use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
 use crate::segment::mmap_budget::MapBudget;
 use crate::topic_partition::TopicPartition;
+use crate::{Deletion, removal};
 
 pub use quarantine::DamagedCopy;
 use truncations::Truncations;
@@ -326,7 +327,8 @@ impl LogDir {
             }
             Err(error) => return Err(StorageError::io("list", dir)(error)),
         }
-        let suffix = if has_topic_id || !may_have_records(disk, dir) { DELETE_SUFFIX } else { STRAY_SUFFIX };
+        let stray = Deletion::Stray { may_have_records: may_have_records(disk, dir), is_name_reused: has_topic_id };
+        let suffix = if stray.is_safe() { DELETE_SUFFIX } else { STRAY_SUFFIX };
         let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
         self.shared.inventory.mark_removed(disk, partition);
         warn!(
@@ -353,7 +355,8 @@ impl LogDir {
     /// without records, as left by a power failure before a log's first flush, is deleted instead and `None` is
     /// returned.
     pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
-        let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
+        let may_have_records = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
+        let is_kept = !Deletion::Stray { may_have_records, is_name_reused: false }.is_safe();
         // The inventory records which topic ID each partition directory should have. Mark the entry as removed only if
         // it has this directory's ID. An entry with another ID is kept as evidence that the other topic's directory is
         // missing.
@@ -375,9 +378,10 @@ impl LogDir {
                 continue;
             }
             let dir = self.path.join(&name);
-            if may_have_records(disk, &dir) {
+            let stray = Deletion::Stray { may_have_records: may_have_records(disk, &dir), is_name_reused: false };
+            if !stray.is_safe() {
                 kept.push(name);
-            } else if let Err(error) = disk.remove_dir(&dir) {
+            } else if let Err(error) = removal::remove_dir(disk, &dir, stray) {
                 warn!(dir = %dir.display(), %error, "failed to remove an empty partition directory");
             }
         }
@@ -434,7 +438,8 @@ impl LogDir {
             if is_dir && is_aside_name(&name, DELETE_SUFFIX) {
                 let dir = self.path.join(name);
                 if !not_due.contains(&dir) {
-                    disk.remove_dir(&dir).map_err(StorageError::io("remove", &dir))?;
+                    removal::remove_dir(disk, &dir, Deletion::Renamed { path: &dir })
+                        .map_err(StorageError::io("remove", &dir))?;
                 }
             }
         }

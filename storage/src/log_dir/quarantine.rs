@@ -11,12 +11,13 @@ use bytes::Bytes;
 use super::{LogDir, aside_name, is_aside_name, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
-use crate::file_io::remove_file;
+use crate::file_io::remove_records;
 use crate::log::PartitionLog;
 use crate::metadata_files::partition_metadata;
 use crate::segment::file_name;
 use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
+use crate::{Deletion, removal};
 
 const DAMAGED_SUFFIX: &str = "-damaged";
 const TRUNCATED_SUFFIX: &str = "-truncated";
@@ -66,8 +67,9 @@ fn partition_copies(
 /// Removes the oldest copies, so that one more fits within `COPIES_MAX`.
 fn remove_oldest(disk: &dyn Disk, root: &Path, partition: &TopicPartition, suffix: &str) -> Result<(), StorageError> {
     let copies = partition_copies(disk, root, partition, suffix)?;
-    let surplus = &copies[..(copies.len() + 1).saturating_sub(COPIES_MAX)];
-    surplus.iter().try_for_each(|path| disk.remove_dir(path).map_err(StorageError::io("remove", path)))
+    copies.iter().rev().enumerate().skip(COPIES_MAX - 1).try_for_each(|(newer_count, path)| {
+        removal::remove_dir(disk, path, Deletion::Superseded { newer_count }).map_err(StorageError::io("remove", path))
+    })
 }
 
 impl LogDir {
@@ -91,17 +93,23 @@ impl LogDir {
         list_copies(&*self.shared.disk, &self.path, DAMAGED_SUFFIX)
     }
 
-    /// Deletes the segments of a damaged copy that end at or below `offset`.
-    pub fn trim_damaged_copy(&self, copy: &DamagedCopy, offset: i64) -> Result<(), StorageError> {
+    /// Deletes the segments of a damaged copy that end at or below the `high_watermark` of the log that replaced it.
+    pub fn trim_damaged_copy(&self, copy: &DamagedCopy, high_watermark: i64) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let bases = segment_bases(disk, &copy.path)?;
-        let mut below = bases.windows(2).take_while(|pair| pair[1] <= offset);
-        below.try_for_each(|pair| remove_file(disk, &copy.path.join(file_name(pair[0], ".log"))))
+        for pair in bases.windows(2) {
+            let rewritten = Deletion::Rewritten { below: pair[1], high_watermark };
+            if rewritten.is_safe() {
+                remove_records(disk, &copy.path.join(file_name(pair[0], ".log")), rewritten)?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes a damaged copy.
-    pub fn remove_damaged_copy(&self, copy: &DamagedCopy) -> Result<(), StorageError> {
-        self.shared.disk.remove_dir(&copy.path).map_err(StorageError::io("remove", &copy.path))
+    pub fn remove_damaged_copy(&self, copy: &DamagedCopy, in_sync_replicas: usize) -> Result<(), StorageError> {
+        removal::remove_dir(&*self.shared.disk, &copy.path, Deletion::Repaired { in_sync_replicas })
+            .map_err(StorageError::io("remove", &copy.path))
     }
 }
 
@@ -174,7 +182,8 @@ impl PartitionLog {
         let dir = self.root().join(aside_name(&self.partition, TRUNCATED_SUFFIX));
         disk.create_dir(&dir).map_err(StorageError::io("create", &dir))?;
         let path = dir.join(file_name(offset, ".log"));
-        self.write_tail(offset, &path).inspect_err(|_| drop(disk.remove_dir(&dir)))?;
+        let discard = || removal::remove_dir(disk, &dir, Deletion::Abandoned { is_used: false });
+        self.write_tail(offset, &path).inspect_err(|_| drop(discard()))?;
         for durable in [&dir, self.root()] {
             disk.sync_dir(durable).map_err(StorageError::io("flush", durable))?;
         }

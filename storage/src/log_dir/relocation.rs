@@ -11,6 +11,7 @@ use crate::log::future_log::FutureLog;
 use crate::metadata_files::checkpoint::LogOffsets;
 use crate::metadata_files::partition_inventory::InventoryEntry;
 use crate::topic_partition::TopicPartition;
+use crate::{Deletion, removal};
 
 /// The suffix of the directory of an incomplete copy, as in Kafka.
 const FUTURE_SUFFIX: &str = "-future";
@@ -40,7 +41,12 @@ impl LogDir {
 
     /// Deletes the directory of a partition that is not open here, if it has one. [`LogDir::remove_deleted`] removes
     /// the files later.
-    pub(crate) fn delete_partition_dir(&self, partition: &TopicPartition) -> Result<(), StorageError> {
+    pub(crate) fn delete_partition_dir(
+        &self,
+        partition: &TopicPartition,
+        is_assigned_here: bool,
+    ) -> Result<(), StorageError> {
+        removal::permit(partition, Deletion::Unassigned { is_assigned_here })?;
         self.remove_missing_entries(partition);
         if self.has_dir(partition) {
             self.rename_aside(partition, DELETE_SUFFIX, Duration::ZERO)?;
@@ -64,9 +70,10 @@ impl LogDir {
         let disk = &*self.shared.disk;
         let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
         let futures = names.iter().filter(|(name, is_dir)| *is_dir && is_aside_name(name, FUTURE_SUFFIX));
-        futures
-            .map(|(name, _)| self.path.join(name))
-            .try_for_each(|dir| disk.remove_dir(&dir).map_err(StorageError::io("remove", &dir)))
+        futures.map(|(name, _)| self.path.join(name)).try_for_each(|dir| {
+            removal::remove_dir(disk, &dir, Deletion::UnfinishedCopy { path: &dir })
+                .map_err(StorageError::io("remove", &dir))
+        })
     }
 
     /// Durably turns the complete copy of the frozen log `source` into a log of this directory, and opens it. `future`

@@ -15,6 +15,7 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::file_io::{read_file, replace_without_dir_sync, write_unflushed};
 use crate::segment::{Segment, file_name};
+use crate::{Deletion, removal};
 
 const FILE: &str = "segment-manifest";
 
@@ -151,7 +152,7 @@ pub(crate) fn write_flushed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment
 /// Removes the manifest durably. This needs no free space, so retention still works on a full disk.
 pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
-    match disk.remove_file(&path) {
+    match removal::remove_existing_file(disk, &path, Deletion::NoRecords { path: &path }) {
         Ok(()) => disk.sync_dir(dir).map_err(StorageError::io("flush", dir)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Err(error) => Err(StorageError::io("remove", &path)(error)),

@@ -7,6 +7,7 @@ use protocol::Uuid;
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::file_io::{read_file, rewrite_and_sync};
+use crate::removal;
 
 const FILE: &str = "partition.metadata";
 const DAMAGED_ID_BYTES_MAX: usize = 4;
@@ -24,7 +25,7 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<(), S
     let text = format!("version: 0\ntopic_id: {topic_id}");
     let file = disk.open(&path, true).map_err(StorageError::io("create", &path))?;
     // Discard invalid contents or the remains of a failed attempt.
-    file.truncate(0).map_err(StorageError::io("truncate", &path))?;
+    removal::truncate_derived(&*file, &path, 0).map_err(StorageError::io("truncate", &path))?;
     file.write_at(text.as_bytes(), 0).map_err(StorageError::io("write", &path))
 }
 

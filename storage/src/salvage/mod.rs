@@ -23,6 +23,7 @@ use crate::log_dir::{CLEAN_SHUTDOWN_FILE, aside_name, parse_dir_name};
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::partition_inventory::Inventory;
 use crate::metadata_files::{leader_epochs, manifest, partition_metadata};
+use crate::removal;
 use crate::segment::{INDEX_SUFFIXES, file_name, parse_file_offset};
 use crate::topic_partition::TopicPartition;
 use analysis::{PartitionAnalysis, SegmentFile};
@@ -186,7 +187,8 @@ fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Resul
     let (path, final_path) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     if segment.intact_bytes < segment.bytes {
-        file.truncate(segment.intact_bytes).map_err(StorageError::io("truncate", &path))?;
+        removal::truncate(&*file, &path, segment.intact_bytes, segment.intact_bytes)
+            .map_err(StorageError::io("truncate", &path))?;
     }
     file.sync().map_err(StorageError::io("flush", &path))?;
     if path != final_path {

@@ -15,6 +15,7 @@ use tracing::warn;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::file_io::read_exact;
+use crate::removal;
 
 /// The size of the buffer for new entries.
 const PENDING_BYTES: usize = 4096;
@@ -208,7 +209,8 @@ impl<const N: usize> IndexFile<N> {
     /// Truncates the file's old entries beyond `written`, and fsyncs the file. Otherwise entries for removed batches
     /// could reappear after a power failure and be taken as valid.
     fn drop_stale_tail(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
-        file.truncate(self.end_bytes()).map_err(StorageError::io("truncate", &self.path))?;
+        removal::truncate_derived(file, &self.path, self.end_bytes())
+            .map_err(StorageError::io("truncate", &self.path))?;
         file.sync().map_err(StorageError::io("flush", &self.path))?;
         self.has_stale_tail = false;
         Ok(())
@@ -227,7 +229,7 @@ impl<const N: usize> IndexFile<N> {
     /// Empties the index and its file, for a new segment or a rebuild.
     pub(crate) fn reset(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.open_file(disk, true)?;
-        file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
+        removal::truncate_derived(&*file, &self.path, 0).map_err(StorageError::io("truncate", &self.path))?;
         (self.written, self.last, self.has_stale_tail) = (0, None, false);
         self.pending.clear();
         Ok(())

@@ -31,6 +31,7 @@ use crate::disk::zero_copy::MappingSlot;
 use crate::disk::{Disk, DiskFile};
 use crate::file_io::{read_exact, remove_file};
 use crate::mutex::lock;
+use crate::removal;
 use index::{IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_time_entry, time_entry};
 use txn_index::{AbortedTxn, TxnIndex};
 
@@ -183,7 +184,7 @@ impl Segment {
         let file = disk.open(&self.path, true).map_err(StorageError::io("create", &self.path))?;
         // Empty the file, in case an earlier failed attempt to create this segment left data in it. Such data is beyond
         // the log end, so no reader has seen it.
-        file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
+        removal::truncate(&*file, &self.path, 0, self.size()).map_err(StorageError::io("truncate", &self.path))?;
         *lock(&self.file) = Some(KeptFile::new(file));
         Ok(())
     }
@@ -384,7 +385,7 @@ impl Segment {
     }
 
     fn truncate_file_at(&self, file: &dyn DiskFile, position: u64) -> Result<(), StorageError> {
-        file.truncate(position).map_err(StorageError::io("truncate", &self.path))?;
+        removal::truncate(file, &self.path, position, self.size()).map_err(StorageError::io("truncate", &self.path))?;
         self.preallocated_bytes.store(position, Ordering::Release);
         self.torn.store(false, Ordering::Release);
         Ok(())

@@ -19,6 +19,7 @@ use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 use crate::file_io::{TEMP_SUFFIX, read_exact};
 use crate::mutex::lock;
+use crate::removal;
 
 /// The size of the copy buffer.
 const COPY_BUFFER_BYTES: usize = 256 << 10;
@@ -174,7 +175,7 @@ impl Segment {
     fn replace_with_copy(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let temp_path = with_suffix(&self.path, TEMP_SUFFIX);
         let copy = disk.open(&temp_path, true).map_err(StorageError::io("create", &temp_path))?;
-        copy.truncate(0).map_err(StorageError::io("truncate", &temp_path))?;
+        removal::truncate_derived(&*copy, &temp_path, 0).map_err(StorageError::io("truncate", &temp_path))?;
         copy_bytes(&*self.file(disk)?, &*copy, self.size()).map_err(StorageError::io("write", &temp_path))?;
         copy.sync().map_err(StorageError::io("flush", &temp_path))?;
         {

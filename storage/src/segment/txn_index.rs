@@ -275,7 +275,7 @@ impl TxnIndex {
         if self.file.len() > 0 {
             self.file.finish_rebuild(disk)?;
         } else if exists(disk, &final_path)? {
-            disk.remove_file(&final_path).map_err(StorageError::io("remove", &final_path))?;
+            remove_file(disk, &final_path)?;
             self.file.set_path(final_path);
         } else {
             self.file.set_path(final_path);

@@ -425,7 +425,7 @@ impl Scenario {
                     let file = self.disk.open(&path, false).unwrap();
                     let length = file.len().unwrap();
                     match self.rng.u64(..=length / 34) {
-                        0 if length > 0 => file.truncate(length - 1).unwrap(),
+                        0 if length > 0 => file.set_len(length - 1).unwrap(),
                         // Zero one 34-byte index entry, because data lost in a power failure reads as zeros.
                         entry => file.write_at(&[0; 34], entry * 34).unwrap(),
                     }

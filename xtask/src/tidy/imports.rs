@@ -32,7 +32,13 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &["protocol", "state"],
         forbidden: NONDETERMINISM,
     },
-    CrateRules { name: "storage", dir: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
+    CrateRules { name: "deletion", dir: "storage/deletion", may_import: &[], forbidden: NONDETERMINISM },
+    CrateRules {
+        name: "storage",
+        dir: "storage",
+        may_import: &["protocol", "deletion"],
+        forbidden: &["tokio", "std::net"],
+    },
     CrateRules {
         name: "simdisk",
         dir: "storage/simdisk",
@@ -61,7 +67,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "archive",
         dir: "backup/archive",
-        may_import: &["bucket", "protocol", "state"],
+        may_import: &["bucket", "deletion", "protocol", "state"],
         forbidden: &["std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules { name: "bucket", dir: "backup/bucket", may_import: &["http-client", "security"], forbidden: &[] },

@@ -1,8 +1,9 @@
-//! Checks repository conventions: dependencies between crates and broker modules, features, file length and names, forbidden
+//! Checks repository conventions: dependencies between crates and broker modules, features, deletions, file length and names, forbidden
 //! words, the tests named in `tests/INVARIANTS.md`, and Markdown links.
 //!
 //! Untracked files are checked too unless they are ignored, so that violations show up before the commit.
 
+mod deletions;
 mod features;
 mod imports;
 mod invariants;
@@ -53,6 +54,7 @@ pub(crate) fn run() -> Result<(), String> {
             let source = RustSource::new(file, &text);
             check_size(file, &source, &mut violations);
             imports::check_source(file, &source, &mut violations);
+            deletions::check_source(file, &source, &mut violations);
         }
     }
     violations.extend(links::check(&root, &files));

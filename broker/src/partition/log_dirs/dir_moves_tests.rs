@@ -65,7 +65,7 @@ async fn markers_verifications_deletions_and_reads_do_not_fail_during_moves() {
             match operation {
                 0 => drop(partition.append_marker(marker, 0).await.unwrap()),
                 1 => assert!(partition.begin_verification(request).await.is_ok()),
-                2 => assert_eq!(partition.delete_records(1).unwrap(), 1),
+                2 => assert_eq!(partition.delete_records(1, crate::partition::Trim::Request).unwrap(), 1),
                 _ => drop(partition.read_uncommitted(1, 1 << 20).await.unwrap()),
             }
         }

@@ -7,10 +7,10 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use state::cluster::PartitionState;
-use storage::{LocalRetention, LogConfig, StorageError};
+use storage::{LogConfig, StorageError};
 
 use crate::clock::wall_ms;
-use crate::partition::Partition;
+use crate::partition::{Partition, Trim};
 
 /// How far all replicas of a partition are known to have fetched.
 #[derive(Default)]
@@ -43,12 +43,18 @@ impl Partition {
             return self.apply_retention_below(self.restorable_end_offset());
         };
         if self.is_leader() && self.log_start_offset() > self.log().log_start_offset() {
-            self.log().advance_log_start_offset(self.log_start_offset(), wall_ms())?;
+            self.trim_to(self.log_start_offset(), Trim::TieredStart)?;
         }
         // Every replica evicts for itself, because the records stay in the bucket.
         let expiry_ms = self.expire_producers();
-        let retention = LocalRetention { age_ms: expiry_ms.and(retention.age_ms), ..retention };
-        self.log().apply_local_retention(retention, self.evictable_end_offset(), expiry_ms.unwrap_or_else(wall_ms))
+        let (log, now_ms) = (self.log(), expiry_ms.unwrap_or_else(wall_ms));
+        // Only a closed segment can be evicted, by a later call.
+        if retention.size_bytes.is_some_and(|limit| log.active_segment().1 > limit) {
+            log.roll_if_not_empty(now_ms)?;
+        }
+        let (retention_ms, retention_bytes) = (expiry_ms.and(retention.age_ms), retention.size_bytes);
+        let config = LogConfig { retention_ms, retention_bytes, delete: true, ..LogConfig::clone(&log.config()) };
+        self.trim_expired(&config, self.evictable_end_offset(), now_ms, Trim::Eviction)
     }
 
     /// Applies the topic's retention to the records below `end_offset`. Blocks on the disk.
@@ -61,7 +67,8 @@ impl Partition {
             retention_bytes,
             ..LogConfig::clone(&topic)
         };
-        let segments = self.log().apply_retention_below(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms))?;
+        let trim = Trim::Retention { kept_from: end_offset };
+        let segments = self.trim_expired(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms), trim)?;
         if segments > 0 {
             self.feeds.notify(self.key());
         }

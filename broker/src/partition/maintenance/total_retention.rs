@@ -19,7 +19,7 @@ use tracing::{error, info, warn};
 
 use crate::clock::wall_ms;
 use crate::mutex::lock;
-use crate::partition::{DiskSpace, Partition};
+use crate::partition::{DiskSpace, Partition, Trim};
 
 /// While the logs cannot be brought under the total size limit, the limit is checked again after this many appended
 /// bytes.
@@ -197,7 +197,8 @@ impl TotalRetention {
             let delete_counts = select_oldest(&candidates, excess_bytes.saturating_sub(freed_bytes));
             for ((partition, segments), delete_counts) in partitions.iter().zip(&mut candidates).zip(delete_counts) {
                 let Some(last) = delete_counts.checked_sub(1) else { continue };
-                match partition.log().delete_segments_below(segments[last].end_offset) {
+                let trim = if partition.is_tiering_enabled() { Trim::Eviction } else { Trim::TotalSize };
+                match partition.trim_segments(segments[last].end_offset, trim) {
                     Ok(bytes) => {
                         drop(segments.drain(..delete_counts));
                         count += delete_counts;

@@ -264,7 +264,7 @@ impl Partitions {
                     warn!(dir = %copy.path.display(), %error, "cannot remove the repaired part of a damaged copy");
                 }
             } else {
-                let removed = dir.log_dir.remove_damaged_copy(&copy);
+                let removed = dir.log_dir.remove_damaged_copy(&copy, state.isr.len());
                 let dir = copy.path.display();
                 match removed {
                     Ok(()) => {

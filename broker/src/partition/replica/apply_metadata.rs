@@ -44,7 +44,7 @@ impl Partitions {
             // have since been deleted.
             let is_deleted = |partition: &Arc<Partition>| image.topic_by_id(partition.key().0).is_none();
             for partition in self.all().iter().filter(|partition| is_deleted(partition)) {
-                self.delete(partition);
+                self.delete(image, partition);
                 any_deleted = true;
             }
         }
@@ -63,7 +63,7 @@ impl Partitions {
             match change {
                 Change::TopicDeleted(topic) => {
                     for partition in (0..topic.partition_count()).filter_map(|index| self.get_open(topic.id, index)) {
-                        self.delete(&partition);
+                        self.delete(image, &partition);
                         any_deleted = true;
                     }
                 }
@@ -130,7 +130,7 @@ impl Partitions {
             match self.get_open(topic.id, index) {
                 Some(partition) if is_local_replica => self.assign_role(image, topic, &partition),
                 Some(partition) => {
-                    self.delete(&partition);
+                    self.delete(image, &partition);
                     any_deleted = true;
                 }
                 // Open a replicated log now. Logs are otherwise opened by the first client request, but replication

@@ -155,31 +155,25 @@ impl Partition {
                 self.shared.replication_queues.report_dispute(self.key(), leader_epoch);
                 return Ok(());
             }
-            FollowerStep::TruncateTo(offset) if offset < self.high_watermark() => {
-                self.save_committed_tail(offset);
-                self.log().truncate_to(offset)?;
+            FollowerStep::ResetTo(offset) if offset >= log.start => {
+                match batches.is_empty() {
+                    true => {
+                        info!(partition = %self, offset, end = log.end, "log truncated fully: it ends before the leader's log start offset")
+                    }
+                    false => {
+                        info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage")
+                    }
+                }
+                self.skip_to(offset, &batches)?;
             }
-            FollowerStep::ResetTo(offset) if offset < log.start => {
-                self.save_committed_tail(offset);
-                self.log().reset_to(offset)?;
-            }
-            FollowerStep::TruncateTo(offset) => {
-                info!(
-                    partition = %self, offset, end = log.end,
-                    "log truncated: uncommitted records diverged from the leader's log"
-                );
-                self.log().truncate_to(offset)?;
-            }
-            FollowerStep::ResetTo(offset) if !batches.is_empty() => {
-                info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage");
-                self.log().reset_with_producers(offset, &batches)?;
-            }
-            FollowerStep::ResetTo(offset) => {
-                info!(
-                    partition = %self, offset, end = log.end,
-                    "log truncated fully: it ends before the leader's log start offset"
-                );
-                self.log().reset_to(offset)?;
+            FollowerStep::TruncateTo(offset) | FollowerStep::ResetTo(offset) => {
+                if offset >= self.high_watermark() {
+                    info!(
+                        partition = %self, offset, end = log.end,
+                        "log truncated: uncommitted records diverged from the leader's log"
+                    );
+                }
+                self.truncate_diverged(offset, follower)?;
             }
         }
         self.advance_offsets(follower)
@@ -243,7 +237,7 @@ impl Partition {
         }
         let log_start = follower.log_start(log);
         if log_start > log.start {
-            self.follow_log_start(log_start)?;
+            self.follow_log_start(log_start, follower.leader_log_start())?;
         }
         Ok(())
     }

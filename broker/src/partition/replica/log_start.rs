@@ -12,10 +12,9 @@ use state::cluster::{NO_LEADER, PartitionState};
 use storage::{AppendError, StorageError};
 use tracing::{error, info};
 
-use crate::clock::wall_ms;
 use crate::memory::blocking;
 use crate::mutex::lock;
-use crate::partition::{FetchedPartition, Partition};
+use crate::partition::{FetchedPartition, Partition, Trim};
 
 #[derive(Default)]
 pub(in crate::partition) struct LogStartState {
@@ -61,9 +60,9 @@ pub(super) fn save_log_starts(responses: &mut [FetchedPartition]) {
 
 impl Partition {
     /// Advances a follower's log start offset. [`save_log_starts`] must follow. Blocks on the disk.
-    pub(super) fn follow_log_start(&self, offset: i64) -> Result<(), AppendError> {
+    pub(super) fn follow_log_start(&self, offset: i64, leader_start: i64) -> Result<(), AppendError> {
         self.log_start.is_unsaved.store(true, Ordering::Release);
-        Ok(self.log().advance_log_start_offset(offset, wall_ms()).map(drop)?)
+        Ok(self.trim_to(offset, Trim::PeerStart(leader_start)).map(drop)?)
     }
 
     pub(super) fn has_unsaved_log_start(&self) -> bool {
@@ -106,7 +105,7 @@ impl Partition {
             return;
         };
         let adopt = || -> Result<(), StorageError> {
-            self.delete_records(log_start)?;
+            self.delete_records(log_start, Trim::PeerStart(log_start))?;
             self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log()))
         };
         match blocking(adopt) {

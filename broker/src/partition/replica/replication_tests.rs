@@ -275,12 +275,12 @@ async fn record_deletion_succeeds_only_if_the_followers_delete_before_leadership
         assert_eq!(append_and_replicate(&mut brokers, 1, value).await, Ok(()));
     }
     let leader = brokers.partition(1);
-    assert_eq!(leader.delete_records(1).unwrap(), 1);
+    assert_eq!(leader.delete_records(1, crate::partition::Trim::Request).unwrap(), 1);
     brokers.replicate_until_converged().await;
     brokers.replicate_until_converged().await;
     assert_eq!(timeout(DEADLINE, leader.await_low_watermark(1, || vec![2, 3])).await.unwrap(), Ok(1));
 
-    assert_eq!(leader.delete_records(2).unwrap(), 2);
+    assert_eq!(leader.delete_records(2, crate::partition::Trim::Request).unwrap(), 2);
     let mut deleted = std::pin::pin!(leader.await_low_watermark(2, || vec![2, 3]));
     assert!(timeout(std::time::Duration::ZERO, &mut deleted).await.is_err(), "the followers still have the record");
     let old_leader = brokers.nodes[&1].incarnation;

@@ -14,10 +14,9 @@ use state::replica::{
 use storage::StorageError;
 
 use super::leader_state::{CommitWaiter, CompletedWaiter, LeaderState, NewlyReadable};
-use crate::clock::wall_ms;
 use crate::mutex::lock;
 use crate::partition::append::LeaderAppend;
-use crate::partition::{ChangeFeed, Partition};
+use crate::partition::{ChangeFeed, Partition, Trim};
 
 /// This broker's role for a partition.
 pub(in crate::partition) enum Role {
@@ -250,6 +249,11 @@ impl Partition {
         self.log().set_high_watermark(high_watermark);
     }
 
+    /// Caps the high watermark, before committed records are truncated.
+    pub(in crate::partition) fn lower_high_watermark(&self, offset: i64) {
+        self.log().set_high_watermark(self.high_watermark.fetch_min(offset, Ordering::AcqRel).min(offset));
+    }
+
     /// Gives the log that a move has just published the leader's high watermark, which may have advanced meanwhile.
     pub(in crate::partition) fn on_moved(&self) {
         if let Role::Leader(_) = &*lock(&self.role) {
@@ -366,8 +370,8 @@ impl Partition {
 
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
     /// the disk.
-    pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, StorageError> {
-        let start = self.write_log(|log| log.advance_log_start_offset(offset, wall_ms()))?;
+    pub(crate) fn delete_records(self: &Arc<Self>, offset: i64, trim: Trim) -> Result<i64, StorageError> {
+        let start = self.write_log(|_| self.trim_to(offset, trim))?;
         if self.is_replicated() {
             self.advance_high_watermark();
             self.feeds.notify(self.key());

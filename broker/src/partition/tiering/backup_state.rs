@@ -246,10 +246,7 @@ impl Partition {
         self.stop_fetching();
         let (local_end, tiered_end) = (log.become_follower(), tier.end_offset);
         warn!(partition = %self, local_end, tiered_end, "the local log lacks tiered records; continuing at the end of tiered storage");
-        if local_end > tiered_end {
-            self.save_committed_tail(tiered_end);
-        }
-        log.reset_to(tiered_end)?;
+        self.skip_to_tier(&tier)?;
         self.set_high_watermark(tiered_end);
         log.become_leader(leader_epoch).map(drop)
     }

@@ -19,7 +19,7 @@ impl Partition {
     /// Makes the log start at `start_offset`, unless an earlier attempt got further. Returns the offset to continue at.
     pub(crate) fn begin_restore(&self, start_offset: i64) -> Result<i64, StorageError> {
         if self.log_end_offset() < start_offset {
-            self.write_log(|log| log.reset_to(start_offset))?;
+            self.write_log(|_| self.skip_to(start_offset, &Bytes::new()))?;
         }
         Ok(self.log_end_offset())
     }

@@ -16,12 +16,13 @@ use tracing::{info, warn};
 use super::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::file_io::remove_file;
+use crate::file_io::{remove_file, remove_records};
 use crate::log::PartitionLog;
 use crate::metadata_files::manifest;
 use crate::mutex::lock;
 use crate::segment::scan::scan;
 use crate::segment::{Segment, file_name, parse_file_offset};
+use crate::{Deletion, removal};
 
 impl PartitionLog {
     /// Replaces `old` with `new`. Returns false if `old` is no longer in the log or the log is closed. Readers that
@@ -34,7 +35,10 @@ impl PartitionLog {
             new.discard(disk)?;
             return Ok(false);
         };
+        let end = segments[at + old.len()].base_offset();
+        let rewritten = Deletion::Rewritten { below: end, high_watermark: self.high_watermark().unwrap_or(i64::MAX) };
         let prepared = old.iter().try_for_each(|segment| segment.note_damage(segment.pin(disk))).and_then(|()| {
+            removal::permit(&self.partition, rewritten)?;
             // The pass may never reach its own checkpoint.
             self.expect_gaps()?;
             manifest::remove(disk, &self.dir)?;
@@ -51,7 +55,6 @@ impl PartitionLog {
         // Until the swap completes, the files and the in-memory segment list disagree. If it fails midway, poison the
         // log, so that it rejects writes until a restart.
         self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
-        let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();
         replaced.push(Arc::new(new));
         replaced.extend_from_slice(&segments[at + old.len()..]);
@@ -117,7 +120,8 @@ pub(crate) fn finish_interrupted_swaps(
     let first_incomplete = bases_with_suffix(&format!(".log{CLEANED_SUFFIX}")).first().copied().unwrap_or(i64::MAX);
     let sync_dir = || disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
     for base in swaps.iter().copied().filter(|base| *base >= first_incomplete) {
-        remove_file(disk, &dir.join(file_name(base, ".log.swap")))?;
+        let path = &dir.join(file_name(base, ".log.swap"));
+        remove_records(disk, path, Deletion::UnfinishedCopy { path })?;
     }
     sync_dir()?;
     let logs = bases_with_suffix(".log");
@@ -125,8 +129,9 @@ pub(crate) fn finish_interrupted_swaps(
         let end = swap_end_offset(disk, dir, base, now_ms)?;
         info!(log = %dir.display(), base, end, "completing an interrupted log compaction");
         for replaced in logs.iter().copied().filter(|other| (base..end.max(base + 1)).contains(other)) {
+            let swapped = Deletion::Swapped { base: replaced, new_base: base, new_end: end };
             for suffix in [".index", ".timeindex", ".txnindex", ".log"] {
-                remove_file(disk, &dir.join(file_name(replaced, suffix)))?;
+                remove_records(disk, &dir.join(file_name(replaced, suffix)), swapped)?;
             }
         }
         // The index files could belong to the old or the new segment, so remove them and let recovery rebuild them.

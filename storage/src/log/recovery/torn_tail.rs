@@ -17,6 +17,7 @@ use crate::error::StorageError;
 use crate::file_io::{self, FileReader, read_exact};
 use crate::segment::file_name;
 use crate::segment::intact_batches::visit_intact_from;
+use crate::{Deletion, removal};
 
 /// The smallest unit that a disk writes or loses.
 const SECTOR_BYTES: u64 = 512;
@@ -134,8 +135,8 @@ impl<'a> InvalidTail<'a> {
             let mut older: Vec<String> = self.disk.list(self.dir)?.into_iter().map(|(name, _)| name).collect();
             older.retain(|name| name.ends_with(COPY_SUFFIX));
             older.sort();
-            for name in older.iter().rev().skip(COPIES_MAX - 1) {
-                self.disk.remove_file(&self.dir.join(name))?;
+            for (newer_count, name) in older.iter().rev().enumerate().skip(COPIES_MAX - 1) {
+                removal::remove_file(self.disk, &self.dir.join(name), Deletion::Superseded { newer_count })?;
             }
             let mut tail = FileReader::at(Arc::clone(&self.file), self.bytes.start);
             file_io::replace_file(self.disk, &path, |out| io::copy(&mut tail, out).map(drop))?;
@@ -143,8 +144,10 @@ impl<'a> InvalidTail<'a> {
         };
         copy().unwrap_or_else(|error| {
             // Free the space of the partial copy. The next recovery removes it if this fails too.
-            let _ =
-                self.disk.remove_file(&path.with_extension(format!("{}{}", &COPY_SUFFIX[1..], file_io::TEMP_SUFFIX)));
+            let _ = file_io::remove_if_exists(
+                self.disk,
+                &path.with_extension(format!("{}{}", &COPY_SUFFIX[1..], file_io::TEMP_SUFFIX)),
+            );
             format!("none: {error}")
         })
     }

@@ -224,7 +224,7 @@ impl Kernel {
 
     pub(crate) fn truncate(&mut self, fd: c_int, length: u64) -> Outcome {
         let OpenFile { volume, inode, file, .. } = self.file(fd)?.clone();
-        file.truncate(length)?;
+        file.set_len(length)?;
         self.volumes[volume].deallocate(inode, length);
         self.touch(volume, inode);
         Ok(0)

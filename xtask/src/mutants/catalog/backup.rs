@@ -56,8 +56,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "sweep-deletes-first-live-slice",
         file: "backup/archive/src/references.rs",
-        find: "(slice.revision, slice.offsets.end) > (used.revision, used.start_offset)",
-        replace: "(slice.revision, slice.offsets.start) >= (used.revision, used.start_offset)",
+        find: "end: (slice.revision, slice.offsets.end),",
+        replace: "end: (slice.revision, slice.offsets.start + 1),",
         package: "archive",
         target: "format",
         test: "sweeps_keep_what_retained_points_need_and_finally_nothing_else",

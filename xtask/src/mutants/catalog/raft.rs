@@ -16,8 +16,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "wal-tail-not-flushed-after-kill",
         file: "raft/src/wal/recovery.rs",
-        find: "        file_io::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io(\"flush\", path))?;\n",
-        replace: "        drop(unflushed);\n",
+        find: "        file_io::rewrite_and_sync(&*file, flushed_bytes..bytes).map_err(RaftError::io(\"flush\", path))?;\n",
+        replace: "",
         package: "raft",
         target: "lib",
         test: "power_loss::acknowledged_writes_survive_crashes_in_order",

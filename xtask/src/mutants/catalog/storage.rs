@@ -436,8 +436,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "unidentified-partition-deleted",
         file: "storage/src/log_dir/mod.rs",
-        find: "        let is_kept = may_have_records(",
-        replace: "        let is_kept = self.clean && may_have_records(",
+        find: "        let is_kept = !Deletion",
+        replace: "        let is_kept = self.clean && !Deletion",
         package: "storage",
         target: "logs",
         test: "recovery::a_directory_without_records_is_not_kept",
@@ -456,8 +456,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "set-aside-log-deleted-at-restart",
         file: "storage/src/log_dir/mod.rs",
-        find: "            if may_have_records(disk, &dir) {\n                kept",
-        replace: "            if self.clean && may_have_records(disk, &dir) {\n                kept",
+        find: "may_have_records: may_have_records(disk, &dir)",
+        replace: "may_have_records: self.clean && may_have_records(disk, &dir)",
         package: "storage",
         target: "logs",
         test: "recovery::records_with_an_unknown_topic_id_are_kept_as_a_stray",

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bucket::ObjectInfo;
+use deletion::Deletion;
 use state::cluster::{PartitionId, is_internal};
 
 use crate::catalog::Catalog;
 use crate::error::ArchiveError;
 use crate::keys::{PointKey, SliceKey, shared_point_number};
+use crate::removal::SweepReport;
 use crate::store::Archive;
-use crate::sweep::SweepReport;
 
 impl Archive {
     /// Deletes a generation, except the slices that its descendants need. Their sweeps delete those later.
@@ -27,10 +28,13 @@ impl Archive {
                  one, or delete {name} first"
             )));
         }
-        self.delete_points(catalog.points(generation).iter().map(PointKey::to_string).collect(), &mut report).await?;
-        self.delete_where(&format!("shared/{generation}"), &|key| shared_point_number(key).is_some(), &mut report)
+        // Descendants that have a restore point of their own use only slices.
+        let abandoned = Deletion::Abandoned { is_used: restoring.is_some() };
+        self.delete_points(catalog.points(generation), &|_| abandoned, &mut report).await?;
+        let shared_reason = |key: &str| shared_point_number(key).map(|_| abandoned);
+        self.delete_objects(&format!("shared/{generation}"), &shared_reason, &mut report).await?;
+        self.delete_slices(generation, &|slice| Deletion::Abandoned { is_used: descendants.need(slice) }, &mut report)
             .await?;
-        self.delete_slices(generation, &|slice| descendants.need(slice), &mut report).await?;
         catalog.generations.remove(generation);
         let ancestors = catalog.descriptions.remove(generation).unwrap_or_default().ancestors;
         self.sweep_deleted(&catalog, &ancestors, now_ms, &mut report).await?;

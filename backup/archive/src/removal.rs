@@ -1,0 +1,69 @@
+//! The gate for objects: the only code that deletes one. The crate `deletion` has the rules.
+
+use bucket::ObjectInfo;
+use deletion::Deletion;
+
+use crate::error::ArchiveError;
+use crate::keys::{PointKey, SliceKey, generation_key};
+use crate::store::Archive;
+
+/// The result of a sweep.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SweepReport {
+    pub deleted_objects: u64,
+    pub deleted_bytes: u64,
+    /// A generation because of which nothing was deleted: it has no restore point yet, and may need any object.
+    pub waits_for: Option<String>,
+}
+
+impl Archive {
+    /// Deletes those restore points whose deletion is safe.
+    pub(crate) async fn delete_points(
+        &self,
+        points: &[PointKey],
+        reason: &(dyn Fn(&PointKey) -> Deletion<'static> + Sync),
+        report: &mut SweepReport,
+    ) -> Result<(), ArchiveError> {
+        let keys: Vec<String> = points.iter().filter(|key| reason(key).is_safe()).map(PointKey::to_string).collect();
+        report.deleted_objects += keys.len() as u64;
+        Ok(self.bucket().delete(keys).await?)
+    }
+
+    /// Deletes those slices whose deletion is safe.
+    pub(crate) async fn delete_slices(
+        &self,
+        generation: &str,
+        reason: &(dyn Fn(&SliceKey<'_>) -> Deletion<'static> + Sync),
+        report: &mut SweepReport,
+    ) -> Result<(), ArchiveError> {
+        self.delete_objects(&format!("slices/{generation}"), &|key| Some(reason(&SliceKey::parse(key)?)), report).await
+    }
+
+    /// Deletes those objects whose deletion is safe. `reason` returns `None` for a key that is not Ottla's.
+    pub(crate) async fn delete_objects(
+        &self,
+        directory: &str,
+        reason: &(dyn Fn(&str) -> Option<Deletion<'static>> + Sync),
+        report: &mut SweepReport,
+    ) -> Result<(), ArchiveError> {
+        let mut selects = |object: &ObjectInfo| {
+            let is_selected = reason(&object.key).is_some_and(|deletion| deletion.is_safe());
+            if is_selected {
+                report.deleted_objects += 1;
+                report.deleted_bytes += object.size_bytes;
+            }
+            is_selected
+        };
+        Ok(self.bucket().delete_where(directory, &mut selects).await?)
+    }
+
+    /// Removes the description of a generation that has no other objects.
+    pub async fn remove_unused_generation(&self, name: &str) -> Result<(), ArchiveError> {
+        self.delete_abandoned(generation_key(name)).await
+    }
+
+    /// Deletes an object that the caller has written, and to which nothing refers.
+    pub async fn delete_abandoned(&self, key: String) -> Result<(), ArchiveError> {
+        Ok(self.bucket().delete(vec![key]).await?)
+    }
+}

@@ -1,0 +1,123 @@
+//! The gate for logs: the only code that removes a partition's records. The crate `deletion` has the rules.
+//!
+//! A caller names its reason, and the facts are looked up here. They may have changed since the caller's decision, so a refusal
+//! only leaves the records in place. Everything here blocks on the disk.
+
+use bytes::Bytes;
+use state::cluster::{Image, PartitionBackup};
+use state::replica::PartitionFollower;
+use storage::removal::permit;
+use storage::{Deletion, LogConfig, PartitionLog, StorageError};
+
+use crate::clock::wall_ms;
+use crate::partition::Partition;
+
+/// Why a log's oldest records are removed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Trim {
+    /// DeleteRecords.
+    Request,
+    /// The topic's retention, which keeps the records from this offset on.
+    Retention { kept_from: i64 },
+    /// `ottla.log.retention.total.bytes`.
+    TotalSize,
+    /// The records stay in tiered storage.
+    Eviction,
+    /// The metadata has a later log start offset for this tiered partition.
+    TieredStart,
+    /// Another replica's log starts at this offset.
+    PeerStart(i64),
+}
+
+impl Partition {
+    fn permit_trim(&self, log: &PartitionLog, below: i64, trim: Trim) -> Result<(), StorageError> {
+        if below <= log.log_start_offset() {
+            return Ok(());
+        }
+        let (high_watermark, is_internal) = (self.high_watermark(), self.is_internal());
+        let (is_leader, has_delete_policy) = (self.is_leader(), log.config().delete);
+        let deletion = match trim {
+            Trim::Request => Deletion::Requested { below, high_watermark, is_internal },
+            Trim::Retention { kept_from } => {
+                Deletion::Expired { below, high_watermark, is_leader, has_delete_policy, kept_from }
+            }
+            Trim::TotalSize => Deletion::OverTotalSize { below, high_watermark, has_delete_policy, is_internal },
+            Trim::Eviction => Deletion::Evicted { below, high_watermark, uploaded_below: self.evictable_end_offset() },
+            Trim::TieredStart => Deletion::Repeated { below, deleted_below: self.log_start_offset() },
+            Trim::PeerStart(deleted_below) => Deletion::Repeated { below, deleted_below },
+        };
+        permit(self, deletion)
+    }
+
+    /// Advances the log start offset, and returns the new one.
+    pub(super) fn trim_to(&self, offset: i64, trim: Trim) -> Result<i64, StorageError> {
+        let log = self.log();
+        self.permit_trim(log, offset, trim)?;
+        log.advance_log_start_offset(offset, wall_ms())
+    }
+
+    /// Removes the closed segments that end at or before `end_offset`, and returns their size.
+    pub(super) fn trim_segments(&self, end_offset: i64, trim: Trim) -> Result<u64, StorageError> {
+        let log = self.log();
+        self.permit_trim(log, end_offset, trim)?;
+        log.delete_segments_below(end_offset)
+    }
+
+    /// Removes the segments below `end_offset` that exceed the limits of `config`, and returns their number.
+    pub(super) fn trim_expired(
+        &self,
+        config: &LogConfig,
+        end_offset: i64,
+        now_ms: i64,
+        trim: Trim,
+    ) -> Result<usize, StorageError> {
+        let log = self.log();
+        let below = log.expired_end_offset(config, now_ms).min(end_offset);
+        self.permit_trim(log, below, trim)?;
+        log.apply_retention_below(config, below, now_ms)
+    }
+
+    /// Drops a follower's records from `offset` on, which its leader lacks.
+    pub(super) fn truncate_diverged(&self, offset: i64, follower: &PartitionFollower) -> Result<(), StorageError> {
+        let (log, high_watermark) = (self.log(), self.high_watermark());
+        let (is_follower, may_be_unclean) = (!self.is_leader(), follower.may_follow_unclean_leader());
+        permit(self, Deletion::Diverged { from: offset, high_watermark, is_follower, may_be_unclean })?;
+        if offset < high_watermark {
+            self.save_committed_tail(offset);
+            self.lower_high_watermark(offset);
+        }
+        if offset < log.log_start_offset() { log.reset_to(offset) } else { log.truncate_to(offset) }
+    }
+
+    /// Empties the log and continues at `source_start`, with the state of the producers there unless that is empty.
+    pub(super) fn skip_to(&self, source_start: i64, producers: &Bytes) -> Result<(), StorageError> {
+        let log = self.log();
+        permit(self, Deletion::Overtaken { source_start, log_end: log.log_end_offset() })?;
+        if producers.is_empty() {
+            log.reset_to(source_start)
+        } else {
+            log.reset_with_producers(source_start, producers)
+        }
+    }
+
+    /// Empties the log and continues at the end of tiered storage.
+    pub(super) fn skip_to_tier(&self, tier: &PartitionBackup) -> Result<(), StorageError> {
+        let (log, tiered_end, tiered_epoch) = (self.log(), tier.end_offset, tier.last_epoch);
+        let (log_end, last_epoch) = (log.log_end_offset(), log.last_epoch());
+        permit(self, Deletion::BehindTier { log_end, tiered_end, last_epoch, tiered_epoch })?;
+        if log_end > tiered_end {
+            self.save_committed_tail(tiered_end);
+        }
+        self.lower_high_watermark(tiered_end);
+        log.reset_to(tiered_end)
+    }
+
+    /// Deletes the log of a replica that `image` no longer assigns to this broker.
+    pub(super) fn delete_unassigned(&self, image: &Image) -> Result<(), StorageError> {
+        let state = image.topic_by_id(self.topic_id).and_then(|topic| topic.partition(self.index));
+        let is_assigned_here =
+            state.is_some_and(|state| state.replicas.contains(&self.shared.replication_queues.node_id));
+        permit(self, Deletion::Unassigned { is_assigned_here })?;
+        self.dir().log_dir.delete_log(self.log())
+    }
+}
