@@ -113,7 +113,8 @@ impl StateMachine {
     }
 
     fn apply_entry(&mut self, entry: Entry) -> CommandResults {
-        self.last_applied = Some(entry.log_id);
+        let (last, index) = (self.last_applied.replace(entry.log_id), entry.log_id.index);
+        assert!(last.is_none_or(|last| last.index + 1 == index), "metadata entry {index} does not follow {last:?}");
         match entry.payload {
             EntryPayload::Blank => CommandResults::default(),
             EntryPayload::Normal(proposal) => {

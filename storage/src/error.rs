@@ -49,8 +49,8 @@ pub enum StorageError {
     },
     /// The log's files are inconsistent with its in-memory state. A restart repairs them.
     #[error(
-        "the log rejects writes because replacing or moving its segments failed partway; check the disk and restart the \
-         broker"
+        "the log rejects writes because replacing or moving its segments failed partway, or after an internal error; \
+         check the disk and the broker's log, and restart the broker"
     )]
     Poisoned,
     /// No rule of the crate `deletion` allows a deletion.

@@ -274,6 +274,10 @@ impl Uploader {
 
     async fn commit(&self, basis: Basis, backup: PartitionBackup) -> Result<(), BackupError> {
         let Basis { partition, leader_epoch, generation, committed, .. } = basis;
+        if !committed.may_advance_to(&backup) {
+            error!(%partition, ?committed, ?backup, "invariant violated; the upload is not committed; report it as a bug");
+            return Err(BackupError::Failed(format!("the upload of {partition} does not continue its backup")));
+        }
         // If a power loss left the log shorter than its backup, all of it would have to be uploaded again.
         if partition.log().durable_offset() < backup.end_offset {
             flush_all(std::slice::from_ref(&partition)).await.into_iter().collect::<Result<(), _>>()?;

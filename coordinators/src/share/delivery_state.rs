@@ -156,6 +156,7 @@ impl DeliveryState {
             ranges.update(offsets, |old| (progress(&new) > progress(old)).then(|| new.clone()));
         }
         ranges.advance_start(start_offset);
+        assert!(ranges.start_offset() >= self.start_offset(), "a share partition's start offset would fall");
         *self = DeliveryState::from_ranges(&ranges);
     }
 

@@ -256,7 +256,7 @@ impl SharePartition {
         all.iter().try_for_each(|acknowledgement| self.check_held(member_id, acknowledgement.offsets.clone()))?;
         let (limits, deadline_ms) = (self.limits, now_ms + self.limits.lock_duration_ms);
         for Acknowledgement { offsets, kind } in all {
-            let has_changed = self.ranges.update(offsets.clone(), |delivery| {
+            let has_changed = self.change(offsets.clone(), |delivery| {
                 let Status::Acquired { member_id, .. } = &delivery.status else { return None };
                 let status = match kind {
                     AcknowledgeType::Accept => Status::Acknowledged,
@@ -276,7 +276,7 @@ impl SharePartition {
     /// saved, because the saved state does not count a delivery in progress.
     pub fn withdraw(&mut self, member_id: &str, unsent: &[AcquiredRange]) {
         for AcquiredRange { offsets, delivery_count } in unsent {
-            self.ranges.update(offsets.clone(), |delivery| {
+            self.change(offsets.clone(), |delivery| {
                 let is_same_delivery = delivery.is_held_by(member_id) && delivery.count == *delivery_count;
                 is_same_delivery.then(|| Delivery { status: Status::Available, count: delivery_count - 1 })
             });
@@ -337,8 +337,7 @@ impl SharePartition {
     fn lock(&mut self, range: &AcquiredRange, member_id: &Arc<str>, now_ms: u64) {
         let deadline_ms = now_ms + self.limits.lock_duration_ms;
         let status = Status::Acquired { member_id: Arc::clone(member_id), deadline_ms };
-        self.ranges
-            .update(range.offsets.clone(), |_| Some(Delivery { status: status.clone(), count: range.delivery_count }));
+        self.change(range.offsets.clone(), |_| Some(Delivery { status: status.clone(), count: range.delivery_count }));
     }
 
     fn check_held(&self, member_id: &str, offsets: Range<i64>) -> Result<(), ApiError> {
@@ -367,7 +366,7 @@ impl SharePartition {
     fn release_if(&mut self, is_released: impl Fn(&Delivery) -> bool) {
         let limits = self.limits;
         let release = |delivery: &Delivery| is_released(delivery).then(|| released(delivery, limits));
-        let has_changed = self.ranges.update(self.tracked_offsets(), release);
+        let has_changed = self.change(self.tracked_offsets(), release);
         self.record_change(has_changed);
     }
 
@@ -376,10 +375,24 @@ impl SharePartition {
     }
 
     fn archive_if(&mut self, offsets: Range<i64>, is_archived: impl Fn(&Delivery) -> bool) {
-        let has_changed = self.ranges.update(offsets, |delivery| {
+        let has_changed = self.change(offsets, |delivery| {
             is_archived(delivery).then_some(Delivery { status: Status::Archived, count: delivery.count })
         });
         self.record_change(has_changed);
+    }
+
+    /// Replaces deliveries. Every change goes through here, and a forbidden one stops the node before it can be saved.
+    fn change(&mut self, offsets: Range<i64>, replace: impl Fn(&Delivery) -> Option<Delivery>) -> bool {
+        self.ranges.update(offsets, |old| {
+            let new = replace(old)?;
+            let is_allowed = match (&old.status, &new.status) {
+                (Status::Available, Status::Acquired { .. }) => new.count == old.count.saturating_add(1),
+                (Status::Available | Status::Archiving(_), Status::Archived) | (Status::Acquired { .. }, _) => true,
+                _ => false,
+            };
+            assert!(is_allowed, "a share record would change from {old:?} to {new:?}");
+            Some(new)
+        })
     }
 
     fn record_change(&mut self, has_changed: bool) {

@@ -58,6 +58,13 @@ impl PartitionBackup {
         PartitionBackup { revision: self.revision + 1, start_offset: offset, end_offset: offset, ..Default::default() }
     }
 
+    /// Whether `next` keeps what sweeps rely on: revisions only grow, and so do the offsets of a revision.
+    pub fn may_advance_to(&self, next: &PartitionBackup) -> bool {
+        let grows = self.start_offset <= next.start_offset && self.end_offset <= next.end_offset;
+        next.start_offset <= next.end_offset
+            && (self.revision < next.revision || self.revision == next.revision && grows)
+    }
+
     /// Drops the records below `offset`, which take `position` bytes.
     pub fn advance_start(&mut self, offset: i64, position: u64) {
         self.start_offset = self.start_offset.max(offset);

@@ -354,5 +354,6 @@ impl PartitionLeader {
         let awaited = self.followers.iter().filter(is_waited_for);
         let fetch_offsets = awaited.map(|follower| follower.last_fetch.map_or(0, |last_fetch| last_fetch.offset));
         self.high_watermark = fetch_offsets.fold(self.log.acked_end, i64::min).max(self.high_watermark);
+        assert!(self.log.start <= self.high_watermark, "the high watermark is below the log start offset");
     }
 }

@@ -20,7 +20,7 @@ pub enum Deletion<'a> {
     OverTotalSize { below: i64, high_watermark: i64, has_delete_policy: bool, is_internal: bool },
     /// The records stay in tiered storage, where they have been found up to `uploaded_below`.
     Evicted { below: i64, high_watermark: i64, uploaded_below: i64 },
-    /// The leader, an earlier leader or the metadata has already deleted the records below `deleted_below`.
+    /// The leader, an earlier leader, the metadata or another rule has already deleted the records below `deleted_below`.
     Repeated { below: i64, deleted_below: i64 },
     /// Compaction has rewritten the segments, or a damaged replica has fetched them again.
     Rewritten { below: i64, high_watermark: i64 },

@@ -136,6 +136,11 @@ impl PartitionLog {
         let parsed = Batch::parse(&batch)?;
         let summary = BatchSummary::from_batch(&parsed);
         let segment = self.segment_for(writer, summary, &config, now_ms)?;
+        let (first, last) = (segment.base_offset(), summary.last_offset);
+        self.ensure(
+            first <= base_offset && base_offset <= last,
+            format_args!("the batch at {base_offset} to {last} does not continue the segment at {first}"),
+        )?;
         // Record the leader epoch in memory only; the flush that makes the batch durable also writes the epoch file.
         // After a crash before that flush, recovery derives the epoch from the batches.
         lock(&self.epochs).assign(leader_epoch, base_offset);

@@ -173,6 +173,11 @@ impl PartitionLog {
         now_ms: i64,
     ) -> Result<(), StorageError> {
         let (disk, mut next_offset) = (&*self.shared.disk, self.log_end_offset());
+        let first_end = run.batches.first().map_or(i64::MAX, Batch::next_offset);
+        self.ensure(
+            first_end > next_offset,
+            format_args!("a batch ends at {first_end}, and the log at {next_offset}"),
+        )?;
         if run
             .batches
             .iter()

@@ -14,6 +14,7 @@ pub(crate) mod follower_append;
 pub(crate) mod future_log;
 mod idle_files;
 mod index_rebuild;
+mod invariants;
 mod journaling;
 pub(crate) mod offset_gaps;
 pub(crate) mod pending_deletes;
@@ -253,7 +254,7 @@ impl PartitionLog {
     }
 
     /// Whether the log rejects writes until it is reopened, because a flush failed in its log directory or a segment
-    /// replacement or a move failed partway.
+    /// replacement or a move failed partway, or an invariant was violated.
     pub fn is_poisoned(&self) -> bool {
         self.check_writable().is_err()
     }

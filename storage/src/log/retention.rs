@@ -12,6 +12,7 @@ use crate::error::StorageError;
 use crate::metadata_files::manifest;
 use crate::mutex::lock;
 use crate::segment::Segment;
+use crate::{Deletion, removal};
 
 /// A deletable closed segment, for callers that enforce a size budget across several logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +48,8 @@ impl PartitionLog {
     }
 
     fn move_log_start(&self, writer: &WriterState, start: i64) -> Result<(), StorageError> {
+        let end = self.log_end_offset();
+        self.ensure(start <= end, format_args!("the log would start at {start}, beyond its end at {end}"))?;
         self.log_start_offset.fetch_max(start, Ordering::AcqRel);
         lock(&self.epochs).truncate_from_start(start);
         if writer.has_dir {
@@ -157,6 +160,8 @@ impl PartitionLog {
             return Ok(());
         }
         let (disk, segments) = (&*self.shared.disk, self.segments());
+        let (below, start) = (segments[count].base_offset(), self.log_start_offset());
+        removal::permit(&self.partition, Deletion::Repeated { below, deleted_below: start })?;
         manifest::remove(disk, &self.dir)?;
         self.publish_segments(segments[count..].to_vec());
         for segment in &segments[..count] {

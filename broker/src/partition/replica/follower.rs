@@ -230,7 +230,7 @@ impl Partition {
     fn advance_offsets(&self, follower: &PartitionFollower) -> Result<(), AppendError> {
         let log = self.log_range(self.log().last_epoch());
         let (before, high_watermark) = (self.high_watermark(), follower.high_watermark(log));
-        self.set_high_watermark(high_watermark);
+        self.set_high_watermark_within(log, high_watermark)?;
         if high_watermark > before {
             // Wake the waiting fetches, because consumers can fetch from followers too.
             self.fetch_waiters.wake_all();

@@ -5,6 +5,7 @@ pub(super) mod change_feed;
 mod expired_lease;
 mod fetch_from_follower;
 pub(super) mod follower;
+mod high_watermark;
 pub(super) mod leader_state;
 pub(super) mod leadership_transfer;
 pub(super) mod log_start;

@@ -275,18 +275,51 @@ async fn record_deletion_succeeds_only_if_the_followers_delete_before_leadership
         assert_eq!(append_and_replicate(&mut brokers, 1, value).await, Ok(()));
     }
     let leader = brokers.partition(1);
-    assert_eq!(leader.delete_records(1, crate::partition::Trim::Request).unwrap(), 1);
+    assert_eq!(leader.delete_records(1, Trim::Request).unwrap(), 1);
     brokers.replicate_until_converged().await;
     brokers.replicate_until_converged().await;
     assert_eq!(timeout(DEADLINE, leader.await_low_watermark(1, || vec![2, 3])).await.unwrap(), Ok(1));
 
-    assert_eq!(leader.delete_records(2, crate::partition::Trim::Request).unwrap(), 2);
+    assert_eq!(leader.delete_records(2, Trim::Request).unwrap(), 2);
     let mut deleted = std::pin::pin!(leader.await_low_watermark(2, || vec![2, 3]));
     assert!(timeout(std::time::Duration::ZERO, &mut deleted).await.is_err(), "the followers still have the record");
     let old_leader = brokers.nodes[&1].incarnation;
     brokers.apply(&Command::FenceBroker(old_leader));
     assert_eq!(timeout(DEADLINE, deleted).await.unwrap(), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     assert_eq!(brokers.partition(2).log_start_offset(), 1, "the new leader never saw the deletion");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unsafe_deletions_are_refused_and_stop_nothing() {
+    let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+    assert_eq!(append_and_replicate(&mut brokers, 1, "committed").await, Ok(()));
+    brokers.replicate_until_converged().await;
+    let _waiter = brokers.append(1, "uncommitted").await.unwrap();
+    let (leader, follower) = (brokers.partition(1), brokers.partition(2));
+    let refused = [
+        leader.delete_records(2, Trim::Request).err(),
+        leader.trim_segments(1, Trim::Eviction).err(),
+        leader.delete_unassigned(&brokers.image).err(),
+        follower.trim_segments(1, Trim::Retention { kept_from: i64::MAX }).err(),
+        follower.truncate_diverged(0, &state::replica::PartitionFollower::new(0, 1)).err(),
+        follower.skip_to(0, &bytes::Bytes::new()).err(),
+    ];
+    assert!(refused.iter().all(|error| matches!(error, Some(storage::StorageError::UnsafeDeletion))), "{refused:?}");
+    assert_eq!(append_and_replicate(&mut brokers, 1, "later").await, Ok(()));
+    (1..=BROKERS).for_each(|id| assert_eq!(brokers.values(id).len(), 3, "broker {id}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn violated_invariant_stops_the_replica() {
+    for high_watermark in [0, 2] {
+        let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+        assert_eq!(append_and_replicate(&mut brokers, 1, "committed").await, Ok(()));
+        let leader = brokers.partition(1);
+        assert!(leader.set_high_watermark(high_watermark).is_err());
+        assert_eq!(leader.high_watermark(), 1);
+        assert!(brokers.nodes[&1].partitions.is_unwritable(leader.key()), "it does not fail over");
+        assert!(brokers.append(1, "later").await.is_err());
+    }
 }
 
 async fn append_and_replicate(brokers: &mut TestCluster, leader: i32, value: &str) -> DurabilityResult {

@@ -54,6 +54,8 @@ impl Partition {
         topic: &Topic,
         state: &PartitionState,
     ) -> Result<(), StorageError> {
+        let (from, to) = (self.leader_epoch(), state.leader_epoch);
+        self.log().ensure(from <= to, format_args!("the leader epoch would fall from {from} to {to}"))?;
         self.note_isr(state);
         if state.leader != self.shared.replication_queues.node_id {
             let guard = TruncationGuard::new(image, state, self.shared.replication_queues.node_id);
@@ -104,7 +106,8 @@ impl Partition {
         self.change_role(leader_epoch, |high_watermark| {
             let (now_ms, log) = (queues.clock.monotonic_ms(), self.log_range(leader_epoch));
             let leader = PartitionLeader::new(now_ms, config, assignment.clone(), log, high_watermark);
-            self.set_high_watermark(leader.high_watermark());
+            // After a violation the log rejects writes, whatever the role.
+            let _ = self.set_high_watermark_within(log, leader.high_watermark());
             Role::Leader(Box::new(LeaderState::new(leader, log, &assignment)))
         });
         // This call also proposes any ISR change that is already due for the new leader.
@@ -121,9 +124,10 @@ impl Partition {
         }
         // Client writes are rejected from here on. A write that was already appended is acknowledged or failed under
         // either the old or the new role.
-        let log_end = self.log().become_follower();
+        self.log().become_follower();
         self.change_role(leader_epoch, |high_watermark| {
-            self.set_high_watermark(high_watermark.min(log_end));
+            // After a violation the log rejects writes, whatever the role.
+            let _ = self.set_high_watermark(high_watermark.min(self.log_end_offset()));
             let mut follower = PartitionFollower::new(leader_epoch, high_watermark);
             follower.set_guard(guard);
             Role::Follower { leader, follower }
@@ -222,8 +226,9 @@ impl Partition {
         let change = leader_state.next_isr_change(now_ms);
         let high_watermark = leader_state.leader.high_watermark();
         let before = self.high_watermark();
-        if high_watermark != before {
-            self.set_high_watermark(high_watermark);
+        if high_watermark != before && self.set_high_watermark(high_watermark).is_err() {
+            // Nothing is acknowledged. The waiting requests fail when the partition fails over.
+            return;
         }
         let readable = leader_state.newly_readable(before, high_watermark);
         let completed = leader_state.take_completed(self.log().durable_offset());
@@ -241,17 +246,6 @@ impl Partition {
         if has_uncommitted_records && !self.is_lag_check_queued.swap(true, Ordering::AcqRel) {
             queues.queue_lag_check(Arc::clone(self));
         }
-    }
-
-    /// Sets the high watermark of a replicated partition.
-    pub(in crate::partition) fn set_high_watermark(&self, high_watermark: i64) {
-        self.high_watermark.store(high_watermark, Ordering::Release);
-        self.log().set_high_watermark(high_watermark);
-    }
-
-    /// Caps the high watermark, before committed records are truncated.
-    pub(in crate::partition) fn lower_high_watermark(&self, offset: i64) {
-        self.log().set_high_watermark(self.high_watermark.fetch_min(offset, Ordering::AcqRel).min(offset));
     }
 
     /// Gives the log that a move has just published the leader's high watermark, which may have advanced meanwhile.

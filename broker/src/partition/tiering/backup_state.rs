@@ -247,7 +247,7 @@ impl Partition {
         let (local_end, tiered_end) = (log.become_follower(), tier.end_offset);
         warn!(partition = %self, local_end, tiered_end, "the local log lacks tiered records; continuing at the end of tiered storage");
         self.skip_to_tier(&tier)?;
-        self.set_high_watermark(tiered_end);
+        self.set_high_watermark(tiered_end)?;
         log.become_leader(leader_epoch).map(drop)
     }
 }

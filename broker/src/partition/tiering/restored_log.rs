@@ -50,7 +50,6 @@ impl Partition {
             let fencing_epoch = producer.producer_epoch.saturating_add(1);
             self.append_restored(control_batch(marker, producer.producer_id, fencing_epoch, position).into())?;
         }
-        self.set_high_watermark(self.write_log(|log| log.flush())?);
-        Ok(())
+        Ok(self.set_high_watermark(self.write_log(|log| log.flush())?)?)
     }
 }
