@@ -252,7 +252,9 @@ impl PartitionLog {
                 new_segment.discard(disk)?;
                 true
             }
-            RewriteOutcome::Unchanged | RewriteOutcome::Changed => self.replace_segments(group, new_segment)?,
+            RewriteOutcome::Unchanged | RewriteOutcome::Changed => {
+                self.replace_segments(group, new_segment, rewriter.end)?
+            }
         };
         if is_done {
             stats.before_bytes += before;

@@ -25,9 +25,14 @@ use crate::segment::{Segment, file_name, parse_file_offset};
 use crate::{Deletion, removal};
 
 impl PartitionLog {
-    /// Replaces `old` with `new`. Returns false if `old` is no longer in the log or the log is closed. Readers that
+    /// Replaces `old` with `new`, which lacks records only `below` an offset. Returns false if `old` is no longer in the log or the log is closed. Readers that
     /// hold an old segment can keep reading it.
-    pub(super) fn replace_segments(&self, old: &[Arc<Segment>], mut new: Segment) -> Result<bool, StorageError> {
+    pub(super) fn replace_segments(
+        &self,
+        old: &[Arc<Segment>],
+        mut new: Segment,
+        below: i64,
+    ) -> Result<bool, StorageError> {
         let _writer = lock(&self.writer);
         let disk = &*self.shared.disk;
         let segments = self.segments();
@@ -35,8 +40,7 @@ impl PartitionLog {
             new.discard(disk)?;
             return Ok(false);
         };
-        let end = segments[at + old.len()].base_offset();
-        let rewritten = Deletion::Rewritten { below: end, high_watermark: self.high_watermark().unwrap_or(i64::MAX) };
+        let rewritten = Deletion::Rewritten { below, high_watermark: self.high_watermark().unwrap_or(i64::MAX) };
         let prepared = old.iter().try_for_each(|segment| segment.note_damage(segment.pin(disk))).and_then(|()| {
             removal::permit(&self.partition, rewritten)?;
             // The pass may never reach its own checkpoint.
@@ -55,6 +59,7 @@ impl PartitionLog {
         // Until the swap completes, the files and the in-memory segment list disagree. If it fails midway, poison the
         // log, so that it rejects writes until a restart.
         self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
+        let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();
         replaced.push(Arc::new(new));
         replaced.extend_from_slice(&segments[at + old.len()..]);
