@@ -8,11 +8,12 @@ use state::cluster::{BrokerIncarnation, Command};
 use tokio::time::{sleep, timeout};
 
 use super::consistency_monitor::{self, ImageComparison, MISMATCHES_MAX};
-use super::peer_poll::WaitReporter;
+use super::peer_poll::{PollRound, WaitReporter};
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
 use crate::mutex::lock;
 use crate::node::Node;
+use crate::transport::message::NodeInfo;
 use crate::types::{Address, generation, is_dynamic, node_id};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);
@@ -39,7 +40,7 @@ impl Node {
         };
         tokio::select! {
             caught_up = steps => caught_up,
-            error = self.log_progress(&reason) => Err(error),
+            error = self.log_progress(handles, &reason) => Err(error),
             _ = is_removed.wait_for(|is_removed| *is_removed) => Err(RaftError::Mismatch {
                 path: self.dir.clone(),
                 reason: self.removal_message(),
@@ -141,13 +142,39 @@ impl Node {
         Ok(())
     }
 
+    /// Asks to join again if a failover has discarded the entry that added this node. No leader would contact it otherwise.
+    async fn repeat_lost_join(&self, handles: &RaftHandles, round: &PollRound) -> Result<(), RaftError> {
+        let metrics = handles.raft.metrics().borrow().clone();
+        let own = &metrics.membership_config;
+        let is_confirmed = own.voter_ids().any(|id| id == handles.id)
+            || *own.log_id() <= metrics.last_applied && own.nodes().any(|(id, _)| *id == handles.id);
+        let lacks_this_node = |info: &NodeInfo| {
+            info.status.as_ref().is_some_and(|status| status.is_active_controller)
+                && !info.members.contains_key(&handles.id)
+                && info.removal_of(self.me.node_id).is_none()
+        };
+        let Some((controller, _)) = round.responses.iter().find(|(_, info)| !is_confirmed && lacks_this_node(info))
+        else {
+            return Ok(());
+        };
+        match self.request_join(&controller.member()).await {
+            Ok(id) if id != handles.id => {
+                Err(RaftError::not_started("a failover interrupted this node's join; restart it to join again"))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
     /// Logs what the node is waiting for. Returns only if a peer rejects this node permanently.
-    async fn log_progress(&self, reason: &Mutex<Option<String>>) -> RaftError {
+    async fn log_progress(&self, handles: &RaftHandles, reason: &Mutex<Option<String>>) -> RaftError {
         let mut wait_reporter = WaitReporter::new(self);
         loop {
             sleep(LOG_POLL_INTERVAL).await;
             let round = self.poll_peers().await;
             if let Err(error) = round.check_not_rejected() {
+                return error;
+            }
+            if let Err(error) = self.repeat_lost_join(handles, &round).await {
                 return error;
             }
             wait_reporter.reason.clone_from(&*lock(reason));
