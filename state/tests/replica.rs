@@ -78,6 +78,22 @@ fn follower_offset_may_decrease_but_the_high_watermark_does_not() {
 }
 
 #[test]
+fn follower_returns_to_the_isr_of_an_idle_partition_without_fetching_again() {
+    let restarted = BrokerIncarnation { broker_epoch: 99, ..incarnation(3) };
+    for (current, wait_ms) in [(incarnation(3), MAX_LAG_MS + 1), (restarted, 0)] {
+        let mut leader = leader(&[1, 2, 3]);
+        send_fetch(&mut leader, 1, 2, 10);
+        leader.on_fetch(1, &FollowerFetch { replica: current, ..fetch(3, 10) }, |epoch| EpochEnd { epoch, end: 10 });
+        let mut shrunk = assignment(1, &[1, 2]);
+        shrunk.replicas[2].incarnation = current;
+        leader.update_assignment(2, shrunk);
+        assert_eq!(leader.has_waiting_follower(2), wait_ms > 0);
+        assert_eq!(proposed_isr(leader.next_isr_change(2 + wait_ms)), [1, 2, 3]);
+        assert!(!leader.has_waiting_follower(2 + wait_ms));
+    }
+}
+
+#[test]
 fn below_min_isr_nothing_is_committed_and_acks_all_is_rejected() {
     let mut leader = leader(&[1, 2]);
     send_fetch(&mut leader, 1, 2, 10);

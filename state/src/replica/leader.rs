@@ -153,6 +153,8 @@ impl PartitionLeader {
                 previous.map_or((None, None), |previous| (previous.last_fetch, previous.caught_up_ms));
             let leaves_isr = old.isr.contains(&id) && !assignment.isr.contains(&id);
             let left_isr_ms = match leaves_isr && replica.is_active && !has_pending_proposal {
+                // The leader may learn of a restart only when the follower is active again.
+                _ if previous.is_some_and(|previous| previous.replica.incarnation != replica.incarnation) => None,
                 true => Some(now_ms),
                 false => previous.and_then(|previous| previous.left_isr_ms),
             };
@@ -242,6 +244,16 @@ impl PartitionLeader {
             self.followers.iter().find(|follower| follower.replica.incarnation.broker_id == fetch.replica.broker_id);
         let before = follower.and_then(|follower| follower.last_fetch);
         before.is_some_and(|before| before.offset == fetch.offset && before.offset < before.leader_end)
+    }
+
+    /// Whether a follower may become eligible for the ISR only because time passes. An idle partition gets no fetches, so
+    /// the caller must then call [`PartitionLeader::next_isr_change`] again later.
+    pub fn has_waiting_follower(&self, now_ms: u64) -> bool {
+        let since_ms = now_ms.saturating_sub(self.config.max_lag_ms);
+        self.followers.iter().any(|follower| {
+            follower.left_isr_ms.is_some_and(|left_isr_ms| left_isr_ms >= since_ms)
+                && !self.assignment.isr.contains(&follower.replica.incarnation.broker_id)
+        })
     }
 
     /// Returns the in-sync followers that have all records below `offset`, each with its log end offset.

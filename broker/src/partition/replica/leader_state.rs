@@ -103,10 +103,10 @@ impl LeaderState {
         if is_due { self.leader.next_isr_change(now_ms) } else { None }
     }
 
-    /// Whether the log has records above the high watermark. If so, an ISR member may be behind, and a later check for
-    /// lagging replicas is needed.
-    pub(super) fn has_uncommitted_records(&self) -> bool {
-        self.leader.high_watermark() < self.log.end
+    /// Whether the ISR may have to change without any further request: a member may be behind, or a follower is waiting
+    /// to return.
+    pub(super) fn needs_later_isr_check(&self, now_ms: u64) -> bool {
+        self.leader.high_watermark() < self.log.end || !self.is_isr_full && self.leader.has_waiting_follower(now_ms)
     }
 
     /// Counts appended bytes that consumers have yet to be notified of. Set `wakes_all` if the append ends a

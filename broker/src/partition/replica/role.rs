@@ -232,7 +232,7 @@ impl Partition {
         }
         let readable = leader_state.newly_readable(before, high_watermark);
         let completed = leader_state.take_completed(self.log().durable_offset());
-        let has_uncommitted_records = leader_state.has_uncommitted_records();
+        let needs_later_check = leader_state.needs_later_isr_check(now_ms);
         drop(role);
         complete_waiters(completed);
         match readable {
@@ -243,7 +243,7 @@ impl Partition {
         if let Some(change) = change {
             queues.propose_isr_change((Arc::clone(self), change));
         }
-        if has_uncommitted_records && !self.is_lag_check_queued.swap(true, Ordering::AcqRel) {
+        if needs_later_check && !self.is_lag_check_queued.swap(true, Ordering::AcqRel) {
             queues.queue_lag_check(Arc::clone(self));
         }
     }
