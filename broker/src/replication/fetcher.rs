@@ -334,11 +334,7 @@ impl ReplicaFetcher {
                         let mut fetched = to_fetched_partition(partition, position, data, total_bytes);
                         match self.keep_confirmed(&mut fetched).await {
                             true => received.push(fetched),
-                            false => {
-                                self.back_off(key);
-                                // Otherwise the leader would send the same batches again at once.
-                                self.forgotten.push(key);
-                            }
+                            false => self.back_off(key),
                         }
                     }
                     ErrorCode::OFFSET_OUT_OF_RANGE => out_of_range.push((partition, position)),
@@ -484,15 +480,10 @@ impl ReplicaFetcher {
     fn schedule_fetch(&mut self, key: PartitionKey) {
         let wait = ReplicaThrottle::find(&self.cluster, ReplicationSide::Follower, key, self.cluster.node_id())
             .and_then(|throttle| throttle.delay());
-        let Some(wait) = wait else {
-            self.to_send.insert(key);
-            return;
-        };
-        let Some(followed) = self.followed.get_mut(&key) else { return };
-        if followed.last_sent.take().is_some() {
-            self.forgotten.push(key);
+        match wait {
+            Some(wait) => self.retry_after(key, wait),
+            None => drop(self.to_send.insert(key)),
         }
-        self.backing_off.push((Instant::now() + wait, key));
     }
 
     fn back_off(&mut self, key: PartitionKey) {
@@ -502,10 +493,13 @@ impl ReplicaFetcher {
         self.retry_after(key, self.backoff(failures));
     }
 
-    /// Retries a rejected partition after `wait`.
+    /// Removes a partition from the session for `wait`. The leader would otherwise answer every fetch at once, with the same
+    /// batches.
     fn retry_after(&mut self, key: PartitionKey, wait: Duration) {
         let Some(followed) = self.followed.get_mut(&key) else { return };
-        followed.last_sent = None;
+        if followed.last_sent.take().is_some() {
+            self.forgotten.push(key);
+        }
         self.backing_off.push((Instant::now() + wait, key));
     }
 }
