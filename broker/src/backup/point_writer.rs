@@ -109,7 +109,7 @@ impl Backup {
             partitions,
             origin: origin.clone(),
             interval_ms: Some(self.cluster.config().backup.interval.as_millis() as u64),
-            defaults: saved_defaults(&self.cluster.config()),
+            defaults: saved_defaults(self.cluster.partitions()),
             same_topics_since: Some(same_topics_since),
             lacks,
         };

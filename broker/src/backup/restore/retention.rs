@@ -12,6 +12,7 @@ use tracing::{info, warn};
 
 use crate::clock::wall_ms;
 use crate::config::BrokerConfig;
+use crate::partition::Partitions;
 
 const POLICY_KEY: &str = "cleanup.policy";
 /// The topic settings for which a lower value removes more. A negative value is unlimited.
@@ -26,8 +27,21 @@ const HOLD_MS: i64 = 24 * 60 * MINUTE_MS;
 const SLOW_DOWNLOAD_BYTES_PER_MS: u64 = 10_000;
 const CONCURRENT_MANIFESTS: usize = 16;
 
-/// The values for [`RestorePoint::defaults`].
-pub(in crate::backup) fn saved_defaults(config: &BrokerConfig) -> BTreeMap<String, String> {
+/// The values for [`RestorePoint::defaults`]. A default that only this broker has never applied to the topics, and must not
+/// apply to their restored copies.
+pub(in crate::backup) fn saved_defaults(partitions: &Partitions) -> BTreeMap<String, String> {
+    let mut defaults = own_defaults(&partitions.config());
+    let Some(majority) = partitions.majority_retention_defaults() else { return defaults };
+    if defaults.get(POLICY_KEY).is_some_and(|policy| policy.contains("compact") != majority.compacts) {
+        defaults.insert(POLICY_KEY.to_owned(), if majority.compacts { "compact" } else { "delete" }.to_owned());
+    }
+    for (key, limit) in [("retention.ms", majority.age_ms), ("retention.bytes", majority.size_bytes)] {
+        defaults.insert(key.to_owned(), limit.map_or("-1".to_owned(), |limit| limit.to_string()));
+    }
+    defaults
+}
+
+fn own_defaults(config: &BrokerConfig) -> BTreeMap<String, String> {
     let topic_default = |key: &str| Some((key.to_owned(), config.topic_values.get(key)?.to_string()));
     let offsets = (OFFSETS_KEY.to_owned(), (config.group.offsets_retention_ms / MINUTE_MS).to_string());
     LIMIT_KEYS.into_iter().chain([POLICY_KEY]).filter_map(topic_default).chain([offsets]).collect()
@@ -78,7 +92,7 @@ impl RetentionGuard<'_> {
 
     /// The original's defaults that keep something that this cluster's would remove.
     fn longer_defaults(&self) -> impl Iterator<Item = (&str, &str)> {
-        let (own, limit) = (saved_defaults(self.config), |text: &str| text.parse::<u64>().unwrap_or(u64::MAX));
+        let (own, limit) = (own_defaults(self.config), |text: &str| text.parse::<u64>().unwrap_or(u64::MAX));
         let keeps_more = move |(key, saved): &(&String, &String)| {
             own.get(*key).is_some_and(|own| if *key == POLICY_KEY { own != *saved } else { limit(own) < limit(saved) })
         };

@@ -49,9 +49,39 @@ impl KnownDefaults {
         };
         broker_ids.iter().filter_map(|id| self.others.get(id).copied().or_else(assumed)).collect()
     }
+
+    /// What a majority of this broker and the others would apply.
+    fn of_majority(&self, broker_ids: &[i32]) -> RetentionDefaults {
+        let mut all = self.of_replicas(broker_ids, || false);
+        all.push(self.own);
+        let compacts = all.iter().filter(|defaults| defaults.compacts).count() * 2 > all.len();
+        // Without a majority for compaction, the limits of a broker that compacts may never have applied.
+        let limit = |of: fn(&RetentionDefaults) -> Option<u64>| {
+            majority_limit(all.iter().map(|defaults| of(defaults).filter(|_| compacts || !defaults.compacts)))
+                .filter(|limit| *limit < u64::MAX)
+        };
+        let (age_ms, size_bytes) = (limit(|defaults| defaults.age_ms), limit(|defaults| defaults.size_bytes));
+        RetentionDefaults { compacts, age_ms, size_bytes, total_limit: None }
+    }
+}
+
+/// The lowest limit that a majority does not exceed. A missing limit counts as the maximum.
+fn majority_limit(limits: impl Iterator<Item = Option<u64>>) -> Option<u64> {
+    let mut limits: Vec<u64> = limits.map(|limit| limit.unwrap_or(u64::MAX)).collect();
+    limits.sort_unstable();
+    limits.get(limits.len() / 2).copied()
 }
 
 impl Partitions {
+    /// The defaults that a majority of all brokers would apply. `None` on a standalone node.
+    pub(crate) fn majority_retention_defaults(&self) -> Option<RetentionDefaults> {
+        let known = lock(&self.shared.retention_defaults).clone()?;
+        let image = self.image();
+        let others: Vec<i32> =
+            image.brokers().map(|broker| broker.broker_id).filter(|id| *id != self.node_id).collect();
+        Some(known.of_majority(&others))
+    }
+
     pub(crate) fn set_retention_defaults(&self, defaults: KnownDefaults) {
         let mut known = lock(&self.shared.retention_defaults);
         if known.as_deref() != Some(&defaults) {
@@ -88,9 +118,7 @@ impl Partition {
         let retention_ms = topic.retention_ms.filter(|_| !self.is_retention_held());
         let Some((own, all)) = self.retention_defaults() else { return (retention_ms, topic.retention_bytes) };
         let agreed = |value: Option<u64>, default: fn(&RetentionDefaults) -> Option<u64>| {
-            let mut limits: Vec<u64> = all.iter().map(|theirs| default(theirs).unwrap_or(u64::MAX)).collect();
-            limits.sort_unstable();
-            let majority = limits.get(limits.len() / 2).copied().filter(|_| value == default(&own));
+            let majority = majority_limit(all.iter().map(default)).filter(|_| value == default(&own));
             value.map(|value| value.max(majority.unwrap_or(0))).filter(|value| *value < u64::MAX)
         };
         (
@@ -122,6 +150,19 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn default_of_one_broker_is_not_taken_for_the_clusters() {
+        let usual = RetentionDefaults { age_ms: Some(7), ..RetentionDefaults::default() };
+        let wrong = RetentionDefaults { compacts: true, age_ms: Some(1), size_bytes: Some(1), total_limit: None };
+        let majority = |own, others: &[RetentionDefaults]| {
+            KnownDefaults { own, others: (2..).zip(others.iter().copied()).collect() }.of_majority(&[2, 3])
+        };
+        assert_eq!(majority(wrong, &[usual, usual]), usual);
+        assert_eq!(majority(usual, &[wrong, usual]), usual);
+        assert_eq!(majority(usual, &[wrong, wrong]), wrong);
+        assert_eq!(majority(wrong, &[]), RetentionDefaults::default());
+    }
 
     #[test]
     fn replica_that_is_down_never_confirms_a_default_that_only_this_broker_has() {
