@@ -9,6 +9,8 @@ use test_support::fake_s3::FakeS3;
 
 const USAGE: &str = "usage: simulation --seed SEED [--log LEVEL | --quiet]
        simulation --seeds FIRST..END [--seconds LIMIT] [--jobs COUNT] [--first-failure]";
+/// Selects some of the bugs in a build of `cargo xtask mutants simulated`.
+const MUTANT_VARIABLE: &str = "SIMULATED_MUTANT";
 pub(crate) const UNSUPPORTED: &str = "the simulation needs";
 /// The start of the line by which a seed reports success. Its simulated and its processor time follow, in seconds.
 pub(crate) const PASSED: &str = "passed:";
@@ -123,9 +125,10 @@ fn work(options: &Options, started: Instant, progress: &Mutex<Progress>) {
     }
 }
 
-/// All simulated processes see the child's environment, so it has nothing of the caller's.
+/// All simulated processes see the child's environment, so it has only what the run needs.
 fn child(seed: u64) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("cannot find this program"));
-    command.env_clear().envs(FakeS3::ENVIRONMENT).stdin(Stdio::null()).args(["--child", "--seed", &seed.to_string()]);
+    command.env_clear().envs(std::env::var_os(MUTANT_VARIABLE).map(|name| (MUTANT_VARIABLE, name)));
+    command.envs(FakeS3::ENVIRONMENT).stdin(Stdio::null()).args(["--child", "--seed", &seed.to_string()]);
     command
 }

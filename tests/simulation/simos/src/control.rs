@@ -55,6 +55,11 @@ pub fn fail(reason: &str) -> ! {
     with_kernel(|kernel| kernel.fail(reason))
 }
 
+/// Fails the run as soon as a process prints `text`.
+pub fn forbid_output(text: &'static str) {
+    with_kernel(|kernel| kernel.forbidden_text = Some(text));
+}
+
 /// A machine, with its own address, clock and volumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Machine(usize);
@@ -83,6 +88,19 @@ impl Machine {
             if kernel.machines[self.0].booted_at.is_none() {
                 kernel.boot(self.0);
             }
+        });
+    }
+
+    /// Makes DNS give the machine's current address for `name`.
+    pub fn publish(self, name: &str) {
+        with_kernel(|kernel| kernel.network.names.insert(name.to_owned(), (self.0, kernel.machines[self.0].address)));
+    }
+
+    /// Gives each of two machines the other's address. DNS does not change.
+    pub fn swap_addresses(self, other: Machine) {
+        with_kernel(|kernel| {
+            let (own, others) = (kernel.machines[self.0].address, kernel.machines[other.0].address);
+            (kernel.machines[self.0].address, kernel.machines[other.0].address) = (others, own);
         });
     }
 

@@ -46,6 +46,8 @@ pub(crate) struct Kernel {
     /// A hash of every system call, with its time, thread and result.
     pub(crate) fingerprint: u64,
     pub(crate) call_count: u64,
+    /// Text that no process may print.
+    pub(crate) forbidden_text: Option<&'static str>,
     events: BinaryHeap<Reverse<(Time, u64, Event)>>,
     event_count: u64,
     prints_trace: bool,
@@ -150,6 +152,7 @@ impl Kernel {
             is_tampering: false,
             fingerprint: 0,
             call_count: 0,
+            forbidden_text: None,
             events: BinaryHeap::new(),
             event_count: 0,
             prints_trace,
@@ -311,6 +314,11 @@ impl Kernel {
             let _ = line.write_all(&process.output[process.traced_bytes..][..=length]);
             process.traced_bytes += length + 1;
             print_for_real(&line);
+        }
+        let text = String::from_utf8_lossy(bytes);
+        if self.forbidden_text.is_some_and(|forbidden| text.contains(forbidden)) {
+            let name = self.process().name.clone();
+            self.fail(&format!("{name} printed: {}", text.trim()));
         }
     }
 

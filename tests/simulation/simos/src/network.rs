@@ -30,6 +30,8 @@ pub enum Link {
 pub(crate) struct Network {
     /// By source and destination machine; absent if up.
     pub(crate) links: BTreeMap<(usize, usize), Link>,
+    /// The machine that has each name, and the address that DNS gives for it.
+    pub(crate) names: BTreeMap<String, (usize, Ipv4Addr)>,
     /// How many bytes a connection holds in each direction.
     pub(crate) window_bytes: usize,
     pub(crate) last_port: u16,
@@ -39,7 +41,7 @@ pub(crate) struct Network {
 impl Network {
     pub(crate) fn new(random: &mut Rng) -> Network {
         let (window_bytes, latency_max) = (1 << random.u32(14..=21), (50 * MICROSECOND) << random.u32(..6));
-        Network { links: BTreeMap::new(), window_bytes, last_port: 0, latency_max }
+        Network { links: BTreeMap::new(), names: BTreeMap::new(), window_bytes, last_port: 0, latency_max }
     }
 }
 
@@ -119,6 +121,16 @@ impl Socket {
 }
 
 impl Kernel {
+    /// Looks up a name. A machine knows its own address without DNS.
+    pub(crate) fn look_up(&mut self, name: &str) -> Option<Ipv4Addr> {
+        match self.network.names.get(name).copied() {
+            Some((machine, _)) if machine == self.machine_id() => Some(self.machines[machine].address),
+            Some((_, published)) => Some(published),
+            None if name == "localhost" => Some(Ipv4Addr::LOCALHOST),
+            None => name.parse().ok(),
+        }
+    }
+
     /// Returns the running machine with this address, as seen from `source`.
     fn route(&self, source: usize, address: Ipv4Addr) -> Option<usize> {
         if address.is_loopback() || address.is_unspecified() {

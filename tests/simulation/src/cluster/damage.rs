@@ -1,59 +1,95 @@
-//! The faults that destroy data on a disk. They strike one node in each round.
+//! The faults that destroy data on a disk. They strike one node in each round, and old records on a second one.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::node::Node;
+use super::node::{Hold, Node, descendants};
 use super::world::World;
+
+const BLOCK_BYTES: u64 = 4096;
+/// The base offset, the length and the leader epoch, which no checksum covers.
+const UNCHECKED_BATCH_BYTES: u64 = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
     FlippedBit,
+    ZeroedBlocks,
+    CutFile,
     /// A file or a directory is deleted.
     MissingFile,
     /// A file or a directory is replaced by an earlier copy.
     OldFile,
-    /// All directories are replaced by a backup of their files.
+    /// One or all directories are replaced by a backup of their files.
     OldCopy,
     EmptyDisk,
 }
 
 pub(super) async fn inflict(world: &World, node: &Node, damage: Damage) {
     let dirs: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
-    let mut paths: Vec<_> = node.machine.tamper(|| dirs.iter().flat_map(|dir| descendants(dir)).collect());
-    // Most files are small and can be rebuilt, so prefer those with records.
-    if world.one_in(3) {
-        paths.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
-    }
-    let targets = match damage {
-        Damage::OldCopy => dirs,
-        Damage::EmptyDisk if world.one_in(2) => dirs,
-        Damage::EmptyDisk => world.pick(&dirs).into_iter().collect(),
-        _ => world.pick(&paths).into_iter().collect(),
+    let choose = || match damage {
+        Damage::OldCopy | Damage::EmptyDisk if world.one_in(2) => dirs.clone(),
+        Damage::OldCopy | Damage::EmptyDisk => world.pick(&dirs).into_iter().collect(),
+        _ => pick_path(world, node, matches!(damage, Damage::MissingFile | Damage::OldFile)).into_iter().collect(),
     };
-    let mut copy = Vec::new();
+    let (mut targets, mut copy) = (Vec::new(), Vec::new());
     if matches!(damage, Damage::OldFile | Damage::OldCopy) {
+        targets = choose();
         copy = node.machine.tamper(|| targets.iter().flat_map(|target| read_all(target)).collect());
         world.pause(20_000).await;
     }
-    let is_live = matches!(damage, Damage::FlippedBit | Damage::MissingFile) && world.one_in(2);
-    let _hold = match is_live {
-        true => None,
-        false if world.one_in(2) => Some(node.stop().await),
-        false => {
-            node.process().kill();
-            Some(node.hold())
+    let may_be_live = !matches!(damage, Damage::OldFile | Damage::OldCopy | Damage::EmptyDisk);
+    let hold = interrupt(world, node, may_be_live).await;
+    if targets.is_empty() {
+        targets = choose();
+    }
+    let result = node.machine.tamper(|| match (damage, targets.first()) {
+        (Damage::FlippedBit | Damage::ZeroedBlocks | Damage::CutFile, Some(path)) => {
+            alter(world, path, damage, u64::MAX)
         }
-    };
-    node.is_damaged.set(true);
-    let (position, bit) = (world.number(0..u64::MAX), world.number(0..8));
-    let result = node.machine.tamper(|| {
-        let flipped = targets.iter().filter(|_| damage == Damage::FlippedBit).map(|path| flip_bit(path, position, bit));
-        flipped.last().unwrap_or_else(|| replace(&targets, &copy))
+        _ => replace(&targets, &copy),
     });
-    eprintln!("FAULT {damage:?} of node {} at {targets:?}, running: {is_live}: {result:?}", node.id);
+    eprintln!("FAULT {damage:?} of node {} at {targets:?}, running: {}: {result:?}", node.id, hold.is_none());
+}
+
+/// Flips a bit on a second node, in records that a third one has too.
+pub(super) async fn rot_settled_records(world: &World) {
+    let (id, segments) = world.settled_segments.borrow().clone();
+    let (Some(node), Some((path, length))) = (world.node(id), world.pick(&segments)) else { return };
+    let hold = interrupt(world, &node, true).await;
+    let result = node.machine.tamper(|| alter(world, &path, Damage::FlippedBit, length));
+    eprintln!("FAULT BitRot of node {id} at {path:?}, running: {}: {result:?}", hold.is_none());
+}
+
+/// Stops the broker in some way, unless it is left running.
+async fn interrupt<'node>(world: &World, node: &'node Node, may_be_live: bool) -> Option<Hold<'node>> {
+    node.is_damaged.set(true);
+    match world.number(0..if may_be_live { 5 } else { 3 }) {
+        0 => return Some(node.stop().await),
+        1 => node.process().kill(),
+        2 => node.machine.cut_power(),
+        _ => return None,
+    }
+    Some(node.hold())
+}
+
+/// Each kind of file is equally likely, except that half of the choices are segments, and most of those recent ones.
+fn pick_path(world: &World, node: &Node, may_be_dir: bool) -> Option<PathBuf> {
+    let mut paths = node.paths(&world.plan);
+    node.machine.tamper(|| {
+        paths.retain(|path| may_be_dir || path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0))
+    });
+    let kind = |path: &PathBuf| path.extension().or(path.file_name()).map(|name| name.to_string_lossy().into_owned());
+    let mut kinds: Vec<_> = paths.iter().filter_map(kind).collect();
+    kinds.sort();
+    kinds.dedup();
+    let chosen = if world.one_in(2) { "log".to_owned() } else { world.pick(&kinds)? };
+    paths.retain(|path| kind(path).as_ref() == Some(&chosen));
+    let sibling = world.pick(&paths)?;
+    paths.retain(|path| path.parent() == sibling.parent());
+    paths.sort();
+    paths.into_iter().nth_back(world.magnitude(64) as usize).filter(|_| world.one_in(2)).or(Some(sibling))
 }
 
 /// Empties all volumes of a stopped node.
@@ -62,24 +98,49 @@ pub(super) fn replace_disks(world: &World, node: &Node) {
     node.machine.tamper(|| replace(&dirs, &[])).expect("cannot empty a volume");
 }
 
-fn descendants(dir: &Path) -> Vec<PathBuf> {
-    let children = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-    children.flat_map(|child| [vec![child.clone()], descendants(&child)].concat()).collect()
-}
-
 /// Returns a path and all below it, each with its contents unless it is a directory.
 fn read_all(path: &Path) -> Vec<(PathBuf, Option<Vec<u8>>)> {
     let paths = [path.to_owned()].into_iter().filter(|path| path.exists()).chain(descendants(path));
     paths.map(|path| (path.clone(), fs::read(path).ok())).collect()
 }
 
-fn flip_bit(path: &Path, position: u64, bit: u64) -> io::Result<String> {
-    let file = fs::File::options().read(true).write(true).open(path)?;
-    let (position, mut byte) = (position % file.metadata()?.len().max(1), [0]);
-    file.read_exact_at(&mut byte, position)?;
-    file.write_all_at(&[byte[0] ^ (1 << bit)], position)?;
+/// Changes a file in place, below `limit_bytes`.
+fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Result<String> {
+    let (file, bytes) = (fs::File::options().write(true).open(path)?, fs::read(path)?);
+    let length = limit_bytes.min(bytes.len() as u64);
+    if length == 0 {
+        return Ok("nothing to change".to_owned());
+    }
+    let starts = batch_starts(&bytes[..length as usize]);
+    let position = match (world.number(0..4), world.pick(&starts)) {
+        (0, Some(start)) => (start + world.number(0..UNCHECKED_BATCH_BYTES)).min(length - 1),
+        (1, _) => length - 1 - world.magnitude(length),
+        (2, _) => world.magnitude(length),
+        _ => world.number(0..length),
+    };
+    let detail = match damage {
+        Damage::CutFile => file.set_len(position).map(|()| String::new())?,
+        Damage::ZeroedBlocks => {
+            let first = position - position % BLOCK_BYTES;
+            let count = ((1 + world.magnitude(256)) * BLOCK_BYTES).min(length - first);
+            file.write_all_at(&vec![0; count as usize], first).map(|()| format!("{count} bytes around "))?
+        }
+        _ => {
+            let bit = world.number(0..8);
+            file.write_all_at(&[bytes[position as usize] ^ (1 << bit)], position).map(|()| format!("bit {bit} of "))?
+        }
+    };
     file.sync_all()?;
-    Ok(format!("bit {bit} of byte {position}"))
+    Ok(format!("{detail}byte {position} of {}", bytes.len()))
+}
+
+fn batch_starts(bytes: &[u8]) -> Vec<u64> {
+    let (mut starts, mut position) = (Vec::new(), 0);
+    for batch in protocol::records::batches(bytes).map_while(Result::ok) {
+        starts.push(position);
+        position += batch.size_bytes() as u64;
+    }
+    starts
 }
 
 fn replace(targets: &[PathBuf], copy: &[(PathBuf, Option<Vec<u8>>)]) -> io::Result<String> {

@@ -1,13 +1,14 @@
-//! Restores restore points into new clusters, as a drill does, and checks what those have.
+//! Restores restore points into new clusters, with power cuts in between, and checks what those have.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{ClientError, Cluster};
+use simos::Trigger;
+use tokio::time::sleep;
 
 use super::clients::{commits, reader};
 use super::ledger::Read;
-use super::node::address;
 use super::operator::{insist, note_restore_point};
 use super::recovery::persist;
 use super::world::{World, ensure};
@@ -24,11 +25,19 @@ pub(super) async fn restore_points(world: &World) {
     for (id, (name, requested_at)) in (FIRST_NODE_ID..).zip(world.restore_points.take()) {
         eprintln!("node {id} restores {name}");
         let node = world.start_node(id, &format!("--set ottla.restore.bucket={url} --set ottla.restore={name}"));
+        for _ in 0..world.number(0..3) {
+            let process = node.process();
+            process.pause_after(Trigger::DiskWrite, 1 + world.magnitude(400) as u32);
+            sleep(Duration::from_secs(1)).await;
+            eprintln!("FAULT PowerCut of node {id}");
+            node.machine.cut_power();
+            sleep(Duration::from_millis(250)).await;
+        }
         persist(world, "restoring", async || {
             if node.failures.get() > 0 {
                 simos::fail(&format!("{name} cannot be restored: {}", node.last_lines(1)));
             }
-            check(world, &Cluster::connect(&format!("{}:9092", address(id)), "test").await?, requested_at).await
+            check(world, &Cluster::connect(&format!("{}:9092", world.plan.host(id)), "test").await?, requested_at).await
         })
         .await;
         node.retire();

@@ -10,12 +10,14 @@ use tokio::time::sleep;
 
 use super::damage::{self, Damage};
 use super::node::Node;
+use super::operator::Action;
 use super::plan::TIERED;
 use super::world::World;
 
 const DURATION_MAX_MS: u64 = 30_000;
 const USUAL_FLUSH_TIME: Duration = Duration::from_millis(2);
 const DAY_MS: u64 = 86_400_000;
+const WRONG_DEFAULTS: [&str; 3] = ["log.retention.ms=1000", "log.retention.bytes=1", "log.cleanup.policy=compact"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -35,9 +37,14 @@ pub(super) enum Fault {
     FailedFlush,
     UnmountedDisk,
     ClockJump,
+    /// A node restarts with a default that deletes records.
+    WrongDefault,
+    /// Two nodes restart with each other's address, and DNS follows late.
+    AddressSwap,
     BucketOutage,
     LostObject,
     Damage(Damage),
+    BitRot,
 }
 
 impl Fault {
@@ -56,13 +63,18 @@ impl Fault {
         Fault::FailedFlush,
         Fault::UnmountedDisk,
         Fault::ClockJump,
+        Fault::WrongDefault,
+        Fault::AddressSwap,
         Fault::BucketOutage,
         Fault::LostObject,
         Fault::Damage(Damage::FlippedBit),
+        Fault::Damage(Damage::ZeroedBlocks),
+        Fault::Damage(Damage::CutFile),
         Fault::Damage(Damage::MissingFile),
         Fault::Damage(Damage::OldFile),
         Fault::Damage(Damage::OldCopy),
         Fault::Damage(Damage::EmptyDisk),
+        Fault::BitRot,
     ];
 }
 
@@ -73,7 +85,7 @@ pub(super) async fn inject(world: Rc<World>) {
     {
         let node = match fault {
             Fault::Damage(_) | Fault::UnmountedDisk => world.node(world.victim.get()),
-            Fault::ClockJump => world.node(world.clock_victim.get()),
+            Fault::ClockJump | Fault::WrongDefault => world.node(world.misled_node.get()),
             _ => Some(world.any_node()),
         };
         if let Some(node) = node {
@@ -115,9 +127,23 @@ impl Strike<'_> {
                 let offset_ms = world.magnitude(400 * DAY_MS) as i64 * if world.one_in(3) { -1 } else { 1 };
                 node.machine.set_clock_offset(offset_ms);
                 self.announce(&format!("by {offset_ms} ms"));
+                if world.one_in(2) {
+                    node.process().kill();
+                }
                 world.pause(4 * DURATION_MAX_MS).await;
                 node.machine.set_clock_offset(0);
             }
+            Fault::WrongDefault => {
+                let setting = world.pick(&WRONG_DEFAULTS).unwrap_or_default();
+                self.announce(setting);
+                node.mistake.replace(format!("--set {setting}"));
+                drop(node.stop().await);
+                world.pause(4 * DURATION_MAX_MS).await;
+                node.mistake.take();
+                drop(node.stop().await);
+            }
+            Fault::AddressSwap => self.swap_addresses().await,
+            Fault::BitRot => damage::rot_settled_records(world).await,
             Fault::BucketOutage | Fault::LostObject => self.disturb_bucket().await,
             Fault::Damage(damage) => damage::inflict(world, node, damage).await,
         }
@@ -156,6 +182,19 @@ impl Strike<'_> {
             struck.iter().for_each(|node| node.machine.cut_power());
         }
         self.last("").await;
+    }
+
+    async fn swap_addresses(&self) {
+        let other = self.world.any_node();
+        let pair = [self.node, &other];
+        let holds = pair.map(Node::hold);
+        pair.iter().for_each(|node| node.process().kill());
+        // The connections close before the addresses change.
+        sleep(Duration::from_millis(100)).await;
+        self.node.machine.swap_addresses(other.machine);
+        drop(holds);
+        self.last(&format!("with node {}", other.id)).await;
+        pair.iter().for_each(|node| node.machine.publish(&self.world.plan.host(node.id)));
     }
 
     async fn disturb_network(&self) {
@@ -230,8 +269,16 @@ impl Strike<'_> {
             bucket.set_mode(mode);
             self.last(&format!("{mode:?}")).await;
             bucket.set_mode(Mode::Healthy);
-        // An object may be the last copy of tiered records.
-        } else if let Some(key) = world.pick(&bucket.keys()).filter(|_| !world.plan.topics.contains(&TIERED)) {
+            return;
+        }
+        // A replica that is added starts at the end of tiered storage.
+        let plan = &world.plan;
+        let has_local_copies = !plan.evicts_early && plan.node_count <= 3 && !plan.actions.contains(&Action::Join);
+        let mut keys = bucket.keys();
+        if plan.topics.contains(&TIERED) {
+            keys.retain(|key| has_local_copies && !world.irreplaceable_objects.borrow().contains(key));
+        }
+        if let Some(key) = world.pick(&keys) {
             self.announce(&key);
             bucket.remove(&key);
             world.has_lost_objects.set(true);

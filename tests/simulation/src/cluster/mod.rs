@@ -50,6 +50,8 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 
 async fn scenario(world: &Rc<World>) {
     eprintln!("{:?}", world.plan);
+    // The end of the message about a violated invariant or a refused deletion.
+    simos::forbid_output("report it as a bug");
     (1..=world.plan.node_count).for_each(|id| world.add_member(id, false));
     tokio::task::spawn_local(watch_for_busy_loops());
     operator::create_topics(world).await;

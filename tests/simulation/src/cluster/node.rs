@@ -1,8 +1,8 @@
 //! A machine with a broker, which is restarted whenever it exits, as by systemd or a kubelet.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use cli::Invocation;
 use simos::{Exit, Machine, Process};
 use tokio::time::sleep;
 
-use super::plan::Plan;
+use super::plan::{PLAIN, Plan, QUEUE, TRANSACTIONAL, first_address};
 
 const VOLUME_BYTES: u64 = 4 << 30;
 const SUPERVISION_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,6 +29,8 @@ pub(super) struct Node {
     pub(super) is_leaving: Cell<bool>,
     /// Whether its files have been tampered with since the cluster was last healthy.
     pub(super) is_damaged: Cell<bool>,
+    /// A wrong setting for its next starts, as a flag.
+    pub(super) mistake: RefCell<String>,
     process: Cell<Process>,
     /// The number of faults that keep the broker from starting.
     holds: Cell<u32>,
@@ -44,25 +46,24 @@ impl Drop for Hold<'_> {
     }
 }
 
-pub(super) fn address(id: u8) -> Ipv4Addr {
-    Ipv4Addr::new(10, 0, 0, id)
-}
-
 impl Node {
     pub(super) fn start(id: u8, plan: &Plan, arguments: &str) -> Rc<Node> {
-        let machine = Machine::new(address(id), plan.processors);
+        let machine = Machine::new(first_address(id), plan.processors);
         plan.log_dirs.iter().for_each(|dir| machine.add_volume(dir, VOLUME_BYTES));
-        let (address, dirs) = (address(id), plan.log_dirs.join(","));
-        let line =
-            format!("--set node.id={id} --set listeners=PLAINTEXT://{address}:9092 --set log.dirs={dirs} {arguments}");
-        let spawn = move || spawn_ottla(machine, &format!("node-{id}"), &line);
+        let (host, dirs) = (plan.host(id), plan.log_dirs.join(","));
+        machine.publish(&host);
+        let listeners =
+            format!("--set listeners=PLAINTEXT://0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://{host}:9092");
+        let line = format!("--set node.id={id} {listeners} --set log.dirs={dirs} {arguments}");
+        let spawn = move |mistake: &str| spawn_ottla(machine, &format!("node-{id}"), &format!("{line} {mistake}"));
         let node = Rc::new(Node {
             id,
             machine,
             failures: Cell::new(0),
             is_leaving: Cell::new(false),
             is_damaged: Cell::new(false),
-            process: Cell::new(spawn()),
+            mistake: RefCell::default(),
+            process: Cell::new(spawn("")),
             holds: Cell::new(0),
             is_retired: Cell::new(false),
         });
@@ -70,7 +71,7 @@ impl Node {
         node
     }
 
-    async fn supervise(self: Rc<Node>, spawn: impl Fn() -> Process) {
+    async fn supervise(self: Rc<Node>, spawn: impl Fn(&str) -> Process) {
         loop {
             sleep(SUPERVISION_INTERVAL).await;
             let Some(exit) = self.process().exit() else { continue };
@@ -90,7 +91,7 @@ impl Node {
                 return;
             }
             self.machine.power_on();
-            self.process.set(spawn());
+            self.process.set(spawn(&self.mistake.borrow()));
         }
     }
 
@@ -102,6 +103,22 @@ impl Node {
         let output = self.process().output();
         let lines: Vec<_> = output.lines().collect();
         lines[lines.len().saturating_sub(count)..].join("\n")
+    }
+
+    /// All files and directories on its volumes.
+    pub(super) fn paths(&self, plan: &Plan) -> Vec<PathBuf> {
+        self.machine.tamper(|| plan.log_dirs.iter().flat_map(|dir| descendants(Path::new(dir))).collect())
+    }
+
+    /// The segments of the topics that are never compacted or tiered, with their lengths.
+    pub(super) fn segments(&self, plan: &Plan) -> Vec<(PathBuf, u64)> {
+        let is_segment = |path: &PathBuf| {
+            let text = path.to_string_lossy();
+            text.ends_with(".log")
+                && [PLAIN, TRANSACTIONAL, QUEUE].iter().any(|topic| text.contains(&format!("/{topic}-")))
+        };
+        let paths = self.paths(plan).into_iter().filter(is_segment);
+        self.machine.tamper(|| paths.filter_map(|path| Some((path.clone(), path.metadata().ok()?.len()))).collect())
     }
 
     pub(super) fn hold(&self) -> Hold<'_> {
@@ -129,6 +146,11 @@ impl Node {
     pub(super) fn is_retired(&self) -> bool {
         self.is_retired.get()
     }
+}
+
+pub(super) fn descendants(dir: &Path) -> Vec<PathBuf> {
+    let children = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    children.flat_map(|child| [vec![child.clone()], descendants(&child)].concat()).collect()
 }
 
 /// Starts what the `ottla` binary's `main` runs for these arguments.

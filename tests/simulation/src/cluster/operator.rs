@@ -3,11 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use client::TopicPartition;
+use client::{ClientError, Cluster, TopicPartition};
+use protocol::messages::alter_replica_log_dirs::{
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+};
 
-use super::clients::{DEAD_LETTERS, SHARE_GROUP};
-use super::plan::{EXPIRING, PLAIN, QUEUE, TIERED, topic_options};
-use super::world::World;
+use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue};
+use super::plan::{EXPIRING, PLAIN, QUEUE, TIERED};
+use super::world::{World, ensure};
 
 const NODE_COUNT_MAX: u8 = 6;
 const PARTITION_COUNT_MAX: i32 = 5;
@@ -19,6 +22,7 @@ pub(super) enum Action {
     ChangeSetting,
     DeleteRecords,
     RecreateTopic,
+    MoveBetweenDirs,
     Balance,
     Drain,
     ElectLeaders,
@@ -33,6 +37,7 @@ impl Action {
         Action::ChangeSetting,
         Action::DeleteRecords,
         Action::RecreateTopic,
+        Action::MoveBetweenDirs,
         Action::Balance,
         Action::Drain,
         Action::ElectLeaders,
@@ -47,18 +52,22 @@ pub(super) async fn create_topics(world: &World) {
     let mut lines = Vec::new();
     for topic in &world.plan.topics {
         let count = world.number(1..3) as i32;
-        lines.push(create(*topic, count, &topic_options(topic)));
+        lines.push(create(*topic, count, &world.plan.topic_options(topic)));
         world.ledger().add_partitions(topic, count);
     }
     if world.plan.topics.contains(&QUEUE) {
+        let reset = if world.one_in(2) { "earliest" } else { "latest" };
         lines.push(create(DEAD_LETTERS, 1, "-c errors.deadletterqueue.group.enable=true -c retention.ms=-1"));
         lines.push(format!(
-            "config set --group {SHARE_GROUP} share.auto.offset.reset=earliest share.record.lock.duration.ms=15000 \
+            "config set --group {SHARE_GROUP} share.auto.offset.reset={reset} share.record.lock.duration.ms=15000 \
              errors.deadletterqueue.topic.name={DEAD_LETTERS} errors.deadletterqueue.copy.record.enable=true"
         ));
     }
     for line in lines {
         insist(world, &line, SETUP_TIMEOUT).await;
+    }
+    if world.plan.topics.contains(&QUEUE) {
+        ensure(queue::subscribe(world).await.map_err(|error| format!("the share group cannot subscribe: {error}")));
     }
 }
 
@@ -110,6 +119,10 @@ async fn perform(world: &World, action: Action) -> Option<()> {
             run("topic create temporary -p 2".to_owned()).await;
             run("topic delete temporary".to_owned()).await;
         }
+        Action::MoveBetweenDirs => {
+            let partition = world.pick(&world.ledger().partitions(topic))?;
+            world.during_round(move_between_dirs(world, &partition)).await;
+        }
         Action::Balance => drop(run("cluster balance --execute --no-wait".to_owned()).await),
         Action::Drain if world.nodes().len() > 3 => {
             run(format!("cluster balance --drain {} --execute --no-wait", world.any_node().id)).await;
@@ -150,4 +163,14 @@ async fn delete_records(world: &World, partition: &TopicPartition) {
     if world.command(&line).await.is_ok() {
         world.ledger().confirm_deletion(partition, offset);
     }
+}
+
+async fn move_between_dirs(world: &World, partition: &TopicPartition) -> Result<(), ClientError> {
+    let (node, path) = (world.any_node(), world.pick(world.plan.log_dirs).unwrap_or_default().to_owned());
+    eprintln!("node {} moves {partition} to {path}", node.id);
+    let topics =
+        vec![AlterReplicaLogDirTopic { name: partition.topic.to_string(), partitions: vec![partition.partition] }];
+    let request = AlterReplicaLogDirsRequest { dirs: vec![AlterReplicaLogDir { path, topics }] };
+    let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
+    cluster.broker(node.id.into()).await?.send(&request).await.map(drop)
 }

@@ -1,6 +1,7 @@
 //! What a seed decides before its run. It leaves out about half of the faults and actions, because a fault that is always
 //! present keeps a cluster from reaching the states in which another one matters.
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -23,6 +24,8 @@ pub(super) struct Plan {
     pub(super) processors: usize,
     pub(super) log_dirs: &'static [&'static str],
     pub(super) has_bucket: bool,
+    /// Whether tiered records leave the disks during a round. Otherwise they stay until its end, and objects may be lost.
+    pub(super) evicts_early: bool,
     pub(super) round_count: u32,
     pub(super) round_time: Duration,
     /// The longest pause between two faults, two actions, and two requests of a client.
@@ -56,12 +59,14 @@ impl Plan {
             "transaction.state.log.num.partitions=2".to_owned(),
             "share.coordinator.state.topic.num.partitions=2".to_owned(),
             "log.cleaner.backoff.ms=3000".to_owned(),
+            "log.cleaner.min.cleanable.ratio=0.01".to_owned(),
         ];
         Plan {
             node_count: pick(&[1, 3, 3, 3, 3, 3, 4, 5]) as u8,
             processors: pick(&[1, 2]) as usize,
             log_dirs: if pick(&[1, 1, 2]) == 1 { &["/disk1"] } else { &["/disk1", "/disk2"] },
             has_bucket,
+            evicts_early: pick(&[0, 1]) == 1,
             round_count: pick(&[1, 2, 3]) as u32,
             round_time: Duration::from_secs(pick(&[30, 60, 120])),
             fault_pause_ms: pick(&[3_000, 10_000, 20_000]),
@@ -73,6 +78,33 @@ impl Plan {
             settings,
         }
     }
+
+    /// A node's name, or its address if that never changes.
+    pub(super) fn host(&self, id: u8) -> String {
+        if self.faults.contains(&Fault::AddressSwap) { format!("node-{id}") } else { first_address(id).to_string() }
+    }
+
+    /// The options of `ottla topic create`.
+    pub(super) fn topic_options(&self, topic: &str) -> String {
+        let retention_ms = RETENTION.as_millis();
+        match topic {
+            // The brokers' defaults keep records for longer than a run.
+            PLAIN => String::new(),
+            EXPIRING => format!("-c cleanup.policy=delete -c retention.ms={retention_ms} -c retention.bytes=-1"),
+            COMPACTED => format!("-c cleanup.policy=compact -c delete.retention.ms={retention_ms}"),
+            TIERED => {
+                let local_ms = if self.evicts_early { 5_000 } else { -2 };
+                format!(
+                    "-c remote.storage.enable=true -c local.retention.ms={local_ms} -c cleanup.policy=delete -c retention.ms=-1"
+                )
+            }
+            _ => "-c retention.ms=-1".to_owned(),
+        }
+    }
+}
+
+pub(super) fn first_address(id: u8) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 0, id)
 }
 
 fn some_of<T: Copy>(random: &mut Rng, all: &[T]) -> Vec<T> {
@@ -84,18 +116,5 @@ pub(super) fn policy(topic: &str) -> Policy {
         EXPIRING => Policy::Expire(RETENTION),
         COMPACTED => Policy::Compact(RETENTION),
         _ => Policy::Keep,
-    }
-}
-
-/// The options of `ottla topic create`.
-pub(super) fn topic_options(topic: &str) -> String {
-    let retention_ms = RETENTION.as_millis();
-    match topic {
-        EXPIRING => format!("-c retention.ms={retention_ms}"),
-        COMPACTED => {
-            format!("-c cleanup.policy=compact -c min.cleanable.dirty.ratio=0.01 -c delete.retention.ms={retention_ms}")
-        }
-        TIERED => "-c remote.storage.enable=true -c local.retention.ms=5000 -c retention.ms=-1".to_owned(),
-        _ => "-c retention.ms=-1".to_owned(),
     }
 }

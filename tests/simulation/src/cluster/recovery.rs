@@ -10,13 +10,15 @@ use tokio::time::sleep;
 use super::clients::{commits, queue, reader};
 use super::damage::replace_disks;
 use super::operator::insist;
-use super::plan::QUEUE;
+use super::plan::{QUEUE, TIERED};
 use super::world::{World, ensure};
 
 const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for a pass of the scrubber and the repairs that it causes.
 const SCRUB_TIME: Duration = Duration::from_secs(15);
+/// Longer than the interval of retention checks.
+const EVICTION_TIME: Duration = Duration::from_secs(12);
 /// The operator gives a damaged node new disks once it has refused to start this often.
 const REFUSALS_MAX: u32 = 3;
 
@@ -39,6 +41,12 @@ pub(super) async fn heal_and_check(world: &World) {
     if world.has_lost_objects.get() {
         world.restore_points.borrow_mut().clear();
         insist(world, "backup now --full", HEALING_TIMEOUT).await;
+    }
+    if world.plan.topics.contains(&TIERED) && !world.plan.evicts_early {
+        for (local_ms, wait) in [(1, EVICTION_TIME), (-2, Duration::ZERO)] {
+            insist(world, &format!("config set --topic {TIERED} local.retention.ms={local_ms}"), HEALING_TIMEOUT).await;
+            sleep(wait).await;
+        }
     }
     persist(world, "doctor", async || check_doctor(world).await).await;
     persist(world, "reading all data", async || check_data(world).await).await;

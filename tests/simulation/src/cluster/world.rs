@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell, RefMut};
 use std::net::Ipv4Addr;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::ledger::Ledger;
-use super::node::{Node, address, spawn_ottla};
+use super::node::{Node, spawn_ottla};
 use super::plan::Plan;
 
 /// The machine of the clients, the operator and the bucket.
@@ -29,8 +30,12 @@ pub(super) struct World {
     pub(super) restore_points: RefCell<Vec<(String, Duration)>>,
     /// The only node whose data may be destroyed in this round, so that an intact copy always remains.
     pub(super) victim: Cell<u8>,
-    /// The only node whose clock may be wrong in this round.
-    pub(super) clock_victim: Cell<u8>,
+    /// The only node whose clock or settings may be wrong in this round.
+    pub(super) misled_node: Cell<u8>,
+    /// Another node, and those of its segments and their lengths that all replicas had when the round began.
+    pub(super) settled_segments: RefCell<(u8, Vec<(PathBuf, u64)>)>,
+    /// The objects that may be the last copy of tiered records.
+    pub(super) irreplaceable_objects: RefCell<Vec<String>>,
     pub(super) has_lost_objects: Cell<bool>,
     nodes: RefCell<Vec<Rc<Node>>>,
     ledger: RefCell<Ledger>,
@@ -49,7 +54,9 @@ impl World {
             machine,
             restore_points: RefCell::default(),
             victim: Cell::new(0),
-            clock_victim: Cell::new(0),
+            misled_node: Cell::new(0),
+            settled_segments: RefCell::default(),
+            irreplaceable_objects: RefCell::default(),
             has_lost_objects: Cell::new(false),
             nodes: RefCell::default(),
             ledger: RefCell::new(Ledger::new(super::plan::policy)),
@@ -99,7 +106,8 @@ impl World {
 
     /// The addresses of the first nodes, beginning with a random one.
     pub(super) fn bootstrap(&self) -> String {
-        let mut addresses: Vec<_> = (1..=self.plan.node_count).map(|id| format!("{}:9092", address(id))).collect();
+        let mut addresses: Vec<_> =
+            (1..=self.plan.node_count).map(|id| format!("{}:9092", self.plan.host(id))).collect();
         self.random.borrow_mut().shuffle(&mut addresses);
         addresses.join(",")
     }
@@ -110,7 +118,7 @@ impl World {
 
     /// Starts one of the first nodes, or one that joins them.
     pub(super) fn add_member(&self, id: u8, is_joining: bool) {
-        let first: Vec<_> = (1..=self.plan.node_count).map(|id| address(id).to_string()).collect();
+        let first: Vec<_> = (1..=self.plan.node_count).map(|id| self.plan.host(id)).collect();
         let mut arguments = match first.len() {
             _ if is_joining => format!("--join {}", first.join(",")),
             1 => String::new(),
@@ -146,7 +154,10 @@ impl World {
         // Topics have three replicas only if the cluster started with as many nodes.
         let pick = || if self.plan.node_count >= 3 { self.any_node().id } else { 0 };
         self.victim.set(pick());
-        self.clock_victim.set(pick());
+        self.misled_node.set(pick());
+        let other = self.node(pick()).filter(|node| node.id != self.victim.get());
+        self.settled_segments.replace(other.map(|node| (node.id, node.segments(&self.plan))).unwrap_or_default());
+        self.irreplaceable_objects.replace(self.bucket.iter().flat_map(FakeS3::keys).collect());
         eprintln!("ROUND {round}: node {} may lose data", self.victim.get());
         self.is_round_over.send_replace(false);
     }

@@ -1,10 +1,14 @@
 //! Replaces some functions of the C library in the executable. The clock and random numbers need this because they may make
-//! no system call, and `exit` and `abort` because they change state that all processes share. The others are frequent,
+//! no system call, and `exit` and `abort` because they change state that all processes share. Name lookups
+//! would read the real machine's files. The others are frequent,
 //! and a direct call saves the microseconds of a trap.
 
-use libc::{c_int, c_long};
+use std::ffi::CStr;
 
-use super::entry::{is_trapping, real_syscall, simulate};
+use libc::{addrinfo, c_char, c_int, c_long, sockaddr_in};
+
+use super::entry::{is_trapping, real_syscall, simulate, with_kernel};
+use super::memory::zeroed;
 use crate::syscalls::Call;
 
 /// Makes a system call with the C library's convention for errors.
@@ -59,4 +63,33 @@ extern "C" fn exit(code: c_int) -> ! {
 #[unsafe(no_mangle)]
 extern "C" fn abort() -> ! {
     exit(crate::kernel::ABORT_CODE)
+}
+
+/// What `getaddrinfo` returns: an entry, and the address to which that points.
+#[repr(C)]
+struct Resolved(addrinfo, sockaddr_in);
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getaddrinfo(name: *const c_char, _: usize, _: usize, result: *mut *mut Resolved) -> c_int {
+    // SAFETY: Rust's standard library, which is the only caller, always passes a name.
+    let name = unsafe { CStr::from_ptr(name) }.to_string_lossy();
+    let Some(ip) = with_kernel(|kernel| kernel.look_up(&name)) else { return libc::EAI_NONAME };
+    let entry = addrinfo { ai_family: libc::AF_INET, ai_addrlen: size_of::<sockaddr_in>() as u32, ..zeroed() };
+    let sin_addr = libc::in_addr { s_addr: ip.to_bits().to_be() };
+    let resolved = Box::into_raw(Box::new(Resolved(
+        entry,
+        sockaddr_in { sin_family: libc::AF_INET as u16, sin_addr, ..zeroed() },
+    )));
+    // SAFETY: `resolved` was just allocated, and the caller provides `result` for this write.
+    unsafe {
+        (*resolved).0.ai_addr = (&raw mut (*resolved).1).cast();
+        result.write(resolved);
+    }
+    0
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn freeaddrinfo(resolved: *mut Resolved) {
+    // SAFETY: the caller passes, once, what `getaddrinfo` returned.
+    drop(unsafe { Box::from_raw(resolved) });
 }

@@ -12,6 +12,14 @@ use crate::cluster::world::{World, ensure};
 const DELIVERY_TIME_MAX: Duration = Duration::from_secs(45);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Lets the group know its topic. From then on it must deliver every record, whatever `share.auto.offset.reset` says.
+pub(in crate::cluster) async fn subscribe(world: &World) -> Result<(), ClientError> {
+    let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
+    let mut consumer = ShareConsumer::join(&cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
+    consumer.poll(1, Duration::from_secs(6)).await?;
+    consumer.close().await
+}
+
 pub(super) async fn work(world: &World, cluster: &Cluster) -> Result<(), ClientError> {
     let mut consumer = ShareConsumer::join(cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
     while world.pause(world.plan.request_pause_ms).await {
