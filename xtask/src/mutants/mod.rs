@@ -6,6 +6,7 @@
 
 mod catalog;
 mod prebuilt_deps;
+mod simulated;
 mod worktree_copy;
 
 use crate::paths;
@@ -31,13 +32,18 @@ const UPPER_PACKAGES: [&str; 2] = ["broker", "ottla"];
 type TestTarget = (&'static str, &'static str);
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    let (times, names) = times(args)?;
-    let selected = select(names)?;
     let (root, scratch) = (paths::root(), paths::target().join("mutants"));
     let stale = stale(&root);
     if !stale.is_empty() {
         return Err(format!("mutants: these no longer match the code:\n{}", stale.join("\n")));
     }
+    if let [first, rest @ ..] = args
+        && first == "simulated"
+    {
+        return simulated::run(rest);
+    }
+    let (times, names) = times(args)?;
+    let selected = select(names)?;
     let started = Instant::now();
     let (upper, lower) = selected.into_iter().partition(|mutant| UPPER_PACKAGES.contains(&mutant.package));
     let results = std::thread::scope(|scope| {
@@ -107,16 +113,15 @@ fn test_target(mutant: &Mutant) -> TestTarget {
 
 /// Returns one message for each mutant that no longer applies to the code.
 pub(crate) fn stale(root: &Path) -> Vec<String> {
-    let check = |mutant: &Mutant| match fs::read_to_string(root.join(mutant.file)) {
-        Err(error) => Some(format!("{}: {}: {error}", mutant.name, mutant.file)),
-        Ok(text) => match text.matches(mutant.find).count() {
+    let check = |(name, file, find): (&str, &str, &str)| match fs::read_to_string(root.join(file)) {
+        Err(error) => Some(format!("{name}: {file}: {error}")),
+        Ok(text) => match text.matches(find).count() {
             1 => None,
-            count => {
-                Some(format!("{}: {} has {count} matches instead of 1 for: {}", mutant.name, mutant.file, mutant.find))
-            }
+            count => Some(format!("{name}: {file} has {count} matches instead of 1 for: {find}")),
         },
     };
-    catalog::all().filter_map(check).collect()
+    let simulated = catalog::simulated::MUTANTS.iter().map(|mutant| (mutant.name, mutant.file, mutant.find));
+    catalog::all().map(|mutant| (mutant.name, mutant.file, mutant.find)).chain(simulated).filter_map(check).collect()
 }
 
 /// Returns the names of all mutants.

@@ -20,19 +20,31 @@ impl WorkTreeCopy {
     /// Copies the tracked and non-ignored files of `from` to `to`. Unchanged files are not touched, so that Cargo
     /// rebuilds only what changed.
     pub(super) fn copy(from: &Path, to: &Path) -> Result<WorkTreeCopy, String> {
+        WorkTreeCopy::copy_with(from, to, |_, content| content)
+    }
+
+    /// Like [`WorkTreeCopy::copy`], but passes each file's name and content through `edit`.
+    pub(super) fn copy_with(
+        from: &Path,
+        to: &Path,
+        edit: impl Fn(&str, Vec<u8>) -> Vec<u8>,
+    ) -> Result<WorkTreeCopy, String> {
         let files: BTreeSet<String> =
             paths::source_files(from)?.into_iter().filter(|file| from.join(file).is_file()).collect();
         remove_stale_files(to, Path::new(""), &files)?;
         for file in &files {
             let (source, copy) = (from.join(file), to.join(file));
-            let content = fs::read(&source).map_err(|e| format!("{}: {e}", source.display()))?;
+            let content = edit(file, fs::read(&source).map_err(|e| format!("{}: {e}", source.display()))?);
             if fs::read(&copy).is_ok_and(|copied| copied == content) {
                 continue;
             }
             if let Some(parent) = copy.parent() {
                 fs::create_dir_all(parent).map_err(|e| format!("{}: {e}", parent.display()))?;
             }
-            fs::copy(&source, &copy).map_err(|e| format!("{}: {e}", copy.display()))?;
+            // The copy sets the permissions.
+            fs::copy(&source, &copy)
+                .and_then(|_| fs::write(&copy, content))
+                .map_err(|e| format!("{}: {e}", copy.display()))?;
         }
         Ok(WorkTreeCopy { root: to.to_owned() })
     }

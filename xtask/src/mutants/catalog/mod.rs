@@ -11,6 +11,7 @@ mod journal;
 mod producers;
 mod protocol;
 mod raft;
+pub(super) mod simulated;
 mod state;
 mod storage;
 mod transactions;
