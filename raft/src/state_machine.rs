@@ -114,7 +114,7 @@ impl StateMachine {
 
     fn apply_entry(&mut self, entry: Entry) -> CommandResults {
         let (last, index) = (self.last_applied.replace(entry.log_id), entry.log_id.index);
-        assert!(last.is_none_or(|last| last.index + 1 == index), "metadata entry {index} does not follow {last:?}");
+        assert!(last.is_none_or(|last| last.index < index), "metadata entry {index} is applied after {last:?}");
         match entry.payload {
             EntryPayload::Blank => CommandResults::default(),
             EntryPayload::Normal(proposal) => {

@@ -147,7 +147,7 @@ impl WalStore {
     }
 
     /// Plans a write and waits until it is durable.
-    async fn write(&self, plan: impl FnOnce(&mut WalState) -> io::Result<WritePlan>) -> io::Result<()> {
+    pub(super) async fn write(&self, plan: impl FnOnce(&mut WalState) -> io::Result<WritePlan>) -> io::Result<()> {
         let (reply, done) = oneshot::channel();
         let send = self.writer.reserve().await?;
         {

@@ -391,7 +391,9 @@ async fn committed_id_is_persisted_but_never_ahead_of_the_log() {
     drop(wal);
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     assert_eq!(wal.read_committed().await.unwrap(), Some(log_id(1, 2)));
-    wal.truncate(log_id(1, 1)).await.unwrap();
+    assert!(wal.truncate(log_id(1, 1)).await.is_err(), "the entry is committed");
+    // Earlier releases did not refuse that.
+    wal.write(|state| Ok(state.truncate(1, Some(log_id(1, 0))))).await.unwrap();
     assert!(fs::metadata(last_file(dir.path())).unwrap().len() > length_before);
     drop(wal);
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
