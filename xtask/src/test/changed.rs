@@ -12,7 +12,8 @@ use crate::{paths, process};
 const COVERAGE: &str = include_str!("coverage.txt");
 /// The prefix of a row of `coverage.txt` that names a test target of the binary instead of a check.
 const BINARY_TEST: &str = "test ";
-const ROOT_PACKAGE: &str = "ottla";
+/// These depend on every crate, so only `coverage.txt` selects their tests.
+const TOP_PACKAGES: [&str; 2] = ["ottla", "simulation"];
 /// A change to one of these can affect every crate.
 const WORKSPACE_FILES: [&str; 4] = ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo/config.toml"];
 
@@ -48,7 +49,7 @@ fn covering(files: &[String]) -> impl Iterator<Item = &'static str> {
     coverage().filter(move |(_, prefixes)| prefixes.iter().any(is_changed)).map(|(name, _)| name)
 }
 
-/// The crates that contain one of `files` or depend on such a crate, without the binary.
+/// The crates that contain one of `files` or depend on such a crate, without `TOP_PACKAGES`.
 fn affected_packages(files: &[String]) -> Result<BTreeSet<String>, String> {
     let members = members(&["--depth", "0"])?;
     let is_global = files.iter().any(|file| WORKSPACE_FILES.contains(&file.as_str()));
@@ -62,7 +63,7 @@ fn affected_packages(files: &[String]) -> Result<BTreeSet<String>, String> {
     for (name, _) in changed {
         affected.extend(self::members(&["--edges", "normal,dev", "--invert", name])?.into_iter().map(|(name, _)| name));
     }
-    affected.remove(ROOT_PACKAGE);
+    affected.retain(|name| !TOP_PACKAGES.contains(&name.as_str()));
     Ok(affected)
 }
 
