@@ -26,6 +26,12 @@ pub(super) enum Damage {
     EmptyDisk,
 }
 
+impl Damage {
+    pub(super) fn needs_earlier_copy(self) -> bool {
+        matches!(self, Damage::OldFile | Damage::OldCopy)
+    }
+}
+
 pub(super) async fn inflict(world: &World, node: &Node, damage: Damage) {
     let dirs: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
     let choose = || match damage {
@@ -34,12 +40,12 @@ pub(super) async fn inflict(world: &World, node: &Node, damage: Damage) {
         _ => pick_path(world, node, matches!(damage, Damage::MissingFile | Damage::OldFile)).into_iter().collect(),
     };
     let (mut targets, mut copy) = (Vec::new(), Vec::new());
-    if matches!(damage, Damage::OldFile | Damage::OldCopy) {
+    if damage.needs_earlier_copy() {
         targets = choose();
         copy = node.machine.tamper(|| targets.iter().flat_map(|target| read_all(target)).collect());
         world.pause(20_000).await;
     }
-    let may_be_live = !matches!(damage, Damage::OldFile | Damage::OldCopy | Damage::EmptyDisk);
+    let may_be_live = !damage.needs_earlier_copy() && damage != Damage::EmptyDisk;
     let hold = interrupt(world, node, may_be_live).await;
     if targets.is_empty() {
         targets = choose();
@@ -66,15 +72,15 @@ pub(super) async fn rot_settled_records(world: &World) {
 async fn interrupt<'node>(world: &World, node: &'node Node, may_be_live: bool) -> Option<Hold<'node>> {
     node.is_damaged.set(true);
     match world.number(0..if may_be_live { 5 } else { 3 }) {
-        0 => return Some(node.stop().await),
-        1 => node.process().kill(),
-        2 => node.machine.cut_power(),
-        _ => return None,
+        0 => Some(node.stop().await),
+        // A power cut after a kill would hide what only a kill leaves.
+        1 => Some(node.crash(node.process().exit().is_none())),
+        2 => Some(node.crash(false)),
+        _ => None,
     }
-    Some(node.hold())
 }
 
-/// Each kind of file is equally likely, except that half of the choices are segments, and most of those recent ones.
+/// Each kind of file is equally likely, except that half of the choices are segments, and most of those active ones.
 fn pick_path(world: &World, node: &Node, may_be_dir: bool) -> Option<PathBuf> {
     let mut paths = node.paths(&world.plan);
     node.machine.tamper(|| {
@@ -89,7 +95,7 @@ fn pick_path(world: &World, node: &Node, may_be_dir: bool) -> Option<PathBuf> {
     let sibling = world.pick(&paths)?;
     paths.retain(|path| path.parent() == sibling.parent());
     paths.sort();
-    paths.into_iter().nth_back(world.magnitude(64) as usize).filter(|_| world.one_in(2)).or(Some(sibling))
+    if world.one_in(3) { Some(sibling) } else { paths.pop() }
 }
 
 /// Empties all volumes of a stopped node.

@@ -24,8 +24,10 @@ pub(super) enum Fault {
     Kill,
     Restart,
     PowerCut,
-    /// A power cut of all nodes.
+    /// A power cut of all nodes, which return one by one.
     Blackout,
+    /// The same, but only the processes end.
+    KillAll,
     Pause,
     /// The node reaches no other node, but clients still reach it.
     Isolation,
@@ -53,6 +55,7 @@ impl Fault {
         Fault::Restart,
         Fault::PowerCut,
         Fault::Blackout,
+        Fault::KillAll,
         Fault::Pause,
         Fault::Isolation,
         Fault::CutLink,
@@ -80,7 +83,7 @@ impl Fault {
 
 pub(super) async fn inject(world: Rc<World>) {
     let mut faults = JoinSet::new();
-    while world.pause(world.plan.fault_pause_ms).await
+    while world.next_fault().await
         && let Some(fault) = world.pick(&world.plan.faults)
     {
         let node = match fault {
@@ -106,7 +109,8 @@ impl Strike<'_> {
     async fn run(&self) {
         let Strike { world, node, fault } = *self;
         match fault {
-            Fault::Kill | Fault::PowerCut | Fault::Blackout => self.crash().await,
+            Fault::Kill | Fault::PowerCut => self.crash().await,
+            Fault::Blackout | Fault::KillAll => self.crash_all().await,
             Fault::Restart => {
                 self.announce("");
                 let _hold = node.stop().await;
@@ -171,17 +175,36 @@ impl Strike<'_> {
     }
 
     async fn crash(&self) {
-        let process = self.node.process();
         self.await_busy_moment().await;
-        let nodes = self.world.nodes();
-        let struck: Vec<_> =
-            nodes.iter().filter(|node| self.fault == Fault::Blackout || node.id == self.node.id).collect();
-        let _holds: Vec<_> = struck.iter().map(|node| node.hold()).collect();
-        process.kill();
-        if self.fault != Fault::Kill {
-            struck.iter().for_each(|node| node.machine.cut_power());
-        }
+        let _hold = self.node.crash(self.fault == Fault::PowerCut);
         self.last("").await;
+    }
+
+    /// Only after this is a replica elected by its log, so the round's damage often strikes meanwhile.
+    async fn crash_all(&self) {
+        let world = self.world;
+        if world.one_in(2) {
+            self.await_busy_moment().await;
+        }
+        let nodes = world.nodes();
+        // The first node may lag behind the others.
+        let mut holds = vec![self.node.crash(self.fault == Fault::Blackout)];
+        world.pause(if world.one_in(2) { 1 } else { 8_000 }).await;
+        holds.extend(nodes.iter().map(|node| node.crash(self.fault == Fault::Blackout)));
+        self.announce("and all others");
+        let kinds = world
+            .plan
+            .faults
+            .iter()
+            .filter_map(|fault| if let Fault::Damage(kind) = fault { Some(*kind) } else { None });
+        let kinds: Vec<_> = kinds.filter(|kind| !kind.needs_earlier_copy()).collect();
+        if let (Some(kind), Some(victim)) = (world.pick(&kinds), world.node(world.victim.get())) {
+            damage::inflict(world, &victim, kind).await;
+        }
+        while !holds.is_empty() {
+            holds.swap_remove(world.number(0..holds.len() as u64) as usize);
+            world.pause(if holds.len() == 1 { 20_000 } else { 1_000 }).await;
+        }
     }
 
     async fn swap_addresses(&self) {

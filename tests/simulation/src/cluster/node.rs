@@ -126,6 +126,16 @@ impl Node {
         Hold(self)
     }
 
+    /// Kills the broker, or cuts the machine's power.
+    pub(super) fn crash(&self, cuts_power: bool) -> Hold<'_> {
+        if cuts_power {
+            self.machine.cut_power()
+        } else {
+            self.process().kill()
+        }
+        self.hold()
+    }
+
     /// Stops the broker with SIGTERM, and kills it after the grace period.
     pub(super) async fn stop(&self) -> Hold<'_> {
         let (hold, process, deadline) = (self.hold(), self.process(), simos::elapsed() + GRACE_PERIOD);

@@ -87,7 +87,9 @@ pub(super) async fn act(world: Rc<World>) {
     while world.pause(world.plan.action_pause_ms).await
         && let Some(action) = world.pick(&world.plan.actions)
     {
-        perform(&world, action).await;
+        if perform(&world, action).await.is_some() && world.one_in(2) {
+            world.action_done.notify_waiters();
+        }
     }
 }
 

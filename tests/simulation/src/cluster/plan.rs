@@ -1,4 +1,4 @@
-//! What a seed decides before its run. It leaves out about half of the faults and actions, because a fault that is always
+//! What a seed decides before its run. It leaves out half or more of the faults and actions, because a fault that is always
 //! present keeps a cluster from reaching the states in which another one matters.
 
 use std::net::Ipv4Addr;
@@ -73,7 +73,8 @@ impl Plan {
             action_pause_ms: pick(&[5_000, 20_000]),
             request_pause_ms: pick(&[300, 1_000, 2_000]),
             topics,
-            faults: some_of(random, Fault::ALL),
+            // The fewer kinds there are, the more often each pair meets.
+            faults: if random.bool() { some_of(random, Fault::ALL) } else { few_of(random, Fault::ALL) },
             actions: some_of(random, Action::ALL),
             settings,
         }
@@ -109,6 +110,10 @@ pub(super) fn first_address(id: u8) -> Ipv4Addr {
 
 fn some_of<T: Copy>(random: &mut Rng, all: &[T]) -> Vec<T> {
     all.iter().copied().filter(|_| random.bool()).collect()
+}
+
+fn few_of<T: Copy>(random: &mut Rng, all: &[T]) -> Vec<T> {
+    random.choose_multiple(all.iter().copied(), 5)
 }
 
 pub(super) fn policy(topic: &str) -> Policy {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use simos::{Exit, Machine};
 use test_support::fake_s3::FakeS3;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::ledger::Ledger;
@@ -37,6 +37,7 @@ pub(super) struct World {
     /// The objects that may be the last copy of tiered records.
     pub(super) irreplaceable_objects: RefCell<Vec<String>>,
     pub(super) has_lost_objects: Cell<bool>,
+    pub(super) action_done: Notify,
     nodes: RefCell<Vec<Rc<Node>>>,
     ledger: RefCell<Ledger>,
     random: RefCell<Rng>,
@@ -58,6 +59,7 @@ impl World {
             settled_segments: RefCell::default(),
             irreplaceable_objects: RefCell::default(),
             has_lost_objects: Cell::new(false),
+            action_done: Notify::new(),
             nodes: RefCell::default(),
             ledger: RefCell::new(Ledger::new(super::plan::policy)),
             random: RefCell::new(random),
@@ -174,6 +176,15 @@ impl World {
             biased;
             _ = is_over.wait_for(|is_over| *is_over) => None,
             result = work => Some(result),
+        }
+    }
+
+    /// Waits until a fault is due, which is often just after the operator has acted. Returns whether the round goes on.
+    pub(super) async fn next_fault(&self) -> bool {
+        tokio::select! {
+            biased;
+            goes_on = self.pause(self.plan.fault_pause_ms) => goes_on,
+            () = self.action_done.notified() => true,
         }
     }
 
