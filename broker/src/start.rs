@@ -38,7 +38,7 @@ use crate::http::{self, HttpServer, MainRoutes, RegistryRoutes, Routes};
 use crate::metrics;
 use crate::partition::{
     Cleaner, Partitions, run_checkpointer, run_dir_moves, run_disk_watchdog, run_housekeeping, run_journal,
-    run_scrubber,
+    run_open_retries, run_scrubber,
 };
 use crate::replication;
 use crate::server::{self, BoundListener};
@@ -244,6 +244,7 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
         tokio::spawn(run_dir_moves(Arc::clone(partitions), stopped.clone()));
     }
     tokio::spawn(run_scrubber(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(run_open_retries(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(run_disk_watchdog(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(expire_idle_clients(Arc::clone(broker), stopped.clone()));
     tokio::spawn(finalize_after_delay(Arc::clone(broker.cluster()), stopped.clone()));

@@ -41,3 +41,4 @@ mod share_monitoring;
 mod streams_groups;
 mod total_retention;
 mod transactions;
+mod unopened_log;

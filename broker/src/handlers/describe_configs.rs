@@ -2,7 +2,7 @@
 //!
 //! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
-use client::health::{Finding, WARNING_KEY};
+use client::health::{Finding, WARNING_KEY, offline_logs};
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
@@ -136,7 +136,12 @@ fn describe_broker(context: &Context, name: &str, with_warnings: bool) -> Descri
 fn warnings(context: &Context) -> Vec<Finding> {
     let may_describe = |group_id: &str| context.authorize_quietly(Operation::Describe, Resource::group(group_id));
     let registry = context.broker.config().open_registry_warning();
-    registry.into_iter().chain(context.broker.share_partitions().findings(may_describe)).collect()
+    let mut offline = context.broker.partitions().offline_only_replicas();
+    let count = offline.len();
+    offline.retain(|partition| context.authorize_quietly(Operation::Describe, Resource::topic(&partition.topic)));
+    let names: Vec<String> = offline.iter().map(ToString::to_string).collect();
+    let logs = (count > 0).then(|| offline_logs(context.broker.node_id(), count, &names));
+    logs.into_iter().chain(registry).chain(context.broker.share_partitions().findings(may_describe)).collect()
 }
 
 /// Describes a client metrics subscription, or returns the defaults if it does not exist.

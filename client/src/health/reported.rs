@@ -1,6 +1,7 @@
 //! Findings that only a broker can make, which it reports as entries of DescribeConfigs.
 
-use super::{Finding, share_groups};
+use super::partitions::abbreviated_list;
+use super::{Finding, Level, share_groups};
 
 /// The name of the read-only config entries. A broker returns them only if they are requested by name.
 pub const WARNING_KEY: &str = "ottla.warning";
@@ -10,11 +11,29 @@ pub const REGISTRY_CHECK: &str = "registry";
 /// Separates the check, the message and the remedy. It is replaced where it occurs in them.
 const SEPARATOR: &str = "\n";
 
+const LOGS_CHECK: &str = "logs";
+/// Follows the remedy of a failure. Earlier releases ignore it, and show a warning.
+const FAIL: &str = "fail";
+
+/// The finding for `count` partitions whose only replica is offline. `names` are those that the user may see.
+#[must_use]
+pub fn offline_logs(broker_id: i32, count: usize, names: &[String]) -> Finding {
+    let partitions = if count == 1 { "1 partition".to_owned() } else { format!("{count} partitions") };
+    let names = if names.is_empty() { String::new() } else { format!(": {}", abbreviated_list(names)) };
+    let what = format!("broker {broker_id} cannot use the only log of {partitions}{names}");
+    Finding::fail(
+        LOGS_CHECK,
+        what,
+        format!("find the cause and the remedy among the errors in the log of broker {broker_id}"),
+    )
+}
+
 /// The value of the entry for a warning.
 #[must_use]
 pub fn encode_warning(finding: &Finding) -> String {
     let parts = [finding.check, &finding.what, finding.cure.as_deref().unwrap_or_default()];
-    parts.map(|part| part.replace(SEPARATOR, "\\n")).join(SEPARATOR)
+    let text = parts.map(|part| part.replace(SEPARATOR, "\\n")).join(SEPARATOR);
+    if finding.level == Level::Fail { [&text, FAIL].join(SEPARATOR) } else { text }
 }
 
 /// The warning in the value of an entry.
@@ -23,6 +42,10 @@ pub fn decode_warning(value: &str) -> Finding {
     let mut parts = value.split(SEPARATOR);
     let name = parts.next();
     // A later release may have checks that this one does not know.
-    let check = [share_groups::CHECK, REGISTRY_CHECK].into_iter().find(|check| name == Some(check)).unwrap_or("broker");
-    Finding::warn(check, parts.next().unwrap_or_default(), parts.next().unwrap_or_default())
+    let check = [share_groups::CHECK, REGISTRY_CHECK, LOGS_CHECK]
+        .into_iter()
+        .find(|check| name == Some(check))
+        .unwrap_or("broker");
+    let (what, remedy) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    if parts.next() == Some(FAIL) { Finding::fail(check, what, remedy) } else { Finding::warn(check, what, remedy) }
 }

@@ -37,7 +37,7 @@ pub(super) fn is_damage(error: &StorageError) -> bool {
     }
 }
 
-fn topic_partition(topic: &Topic, index: i32) -> TopicPartition {
+pub(super) fn topic_partition(topic: &Topic, index: i32) -> TopicPartition {
     TopicPartition { topic: Arc::clone(&topic.name), index }
 }
 
@@ -104,6 +104,13 @@ impl Partitions {
                 %partition, %error,
                 "partition offline: failed to open its log; it will be repaired from another replica"
             );
+        } else if matches!(error, StorageError::Io { .. }) && !is_damage(error) {
+            error!(
+                %partition, %error,
+                "partition offline: failed to open its log; retrying; check the disk's free space and permissions"
+            );
+            lock(&self.repairs.retryable).insert((topic.id, index));
+            self.repairs.retry_due.notify_one();
         } else if let Some(dir) = self.dir_of((topic.id, index)) {
             let accept_loss_file = dir.log_dir.accept_loss_file(&partition);
             let accept_loss_file = accept_loss_file.display();

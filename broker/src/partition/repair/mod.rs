@@ -1,5 +1,6 @@
 //! Finds damaged logs, and does the local steps of their repair.
 
 mod log_repair;
+pub(super) mod only_replicas;
 pub(super) mod repair_state;
 pub(super) mod scrubber;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use tokio::sync::Notify;
+
 use crate::partition::PartitionKey;
 
 /// The repair stage of an offline replica.
@@ -26,6 +28,9 @@ pub(crate) enum RepairStage {
 pub(in crate::partition) struct Repairs {
     /// Logs that are known to be corrupt, although opening them would succeed.
     pub(super) corrupt: Mutex<BTreeSet<PartitionKey>>,
+    /// Offline logs without another replica that failed to open for a reason that may pass, such as a full disk.
+    pub(super) retryable: Mutex<BTreeSet<PartitionKey>>,
+    pub(super) retry_due: Notify,
     /// Reopened logs that have not rejoined the ISR yet.
     pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,
 }
