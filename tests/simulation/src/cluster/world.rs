@@ -179,7 +179,7 @@ impl World {
         }
     }
 
-    /// Waits until a fault is due, which is often just after the operator has acted. Returns whether the round goes on.
+    /// Waits until a fault is due, which is often just after the operator has acted. Returns whether the round continues.
     pub(super) async fn next_fault(&self) -> bool {
         tokio::select! {
             biased;
@@ -188,7 +188,7 @@ impl World {
         }
     }
 
-    /// Waits for up to `limit_ms`. Returns whether the round goes on.
+    /// Waits for up to `limit_ms`. Returns whether the round continues.
     pub(super) async fn pause(&self, limit_ms: u64) -> bool {
         self.during_round(sleep(Duration::from_millis(self.number(0..limit_ms)))).await.is_some()
     }

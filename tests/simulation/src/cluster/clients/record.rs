@@ -51,5 +51,5 @@ pub(super) fn identify(world: &World, key: Option<&[u8]>, found: Option<&[u8]>, 
         })
     };
     id.filter(matches)
-        .unwrap_or_else(|| simos::fail(&format!("a record was read that nobody sent; it resembles {id:?}")))
+        .unwrap_or_else(|| simos::fail(&format!("a record was read that no producer sent; it resembles {id:?}")))
 }
