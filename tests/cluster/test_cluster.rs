@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use client::{Cluster, Connection};
@@ -18,8 +17,6 @@ use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use tokio::time::Instant;
 
-/// Number of clusters that this process has started.
-static CLUSTERS_STARTED: AtomicU32 = AtomicU32::new(0);
 /// Polling interval for cluster state.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -108,10 +105,7 @@ impl TestCluster {
 
     /// Like `prepared`, with a custom command per broker.
     pub(crate) fn prepared_with(count: i32, program: fn(i32) -> Command) -> TestCluster {
-        let number = CLUSTERS_STARTED.fetch_add(1, Ordering::Relaxed);
-        // All of 127/8 is loopback. Concurrent tests use different subnets.
-        let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
-        TestCluster::in_subnet(&subnet, count, program)
+        TestCluster::in_subnet(&test_support::ports::free_subnet(), count, program)
     }
 
     /// Like `prepared_with`, in `subnet`. The commands must be able to bind its addresses.

@@ -9,7 +9,6 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{Cluster, Connection};
@@ -216,10 +215,7 @@ pub struct Supervisor {
 impl Supervisor {
     /// Prepares `count` nodes in a loopback subnet of their own, without starting them.
     pub fn new(count: i32, program: &Path, settings: &[&str]) -> Supervisor {
-        static CREATED: AtomicU32 = AtomicU32::new(0);
-        let number = CREATED.fetch_add(1, Ordering::Relaxed);
-        let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
-        Supervisor::in_subnet(&subnet, count, program, settings)
+        Supervisor::in_subnet(&crate::ports::free_subnet(), count, program, settings)
     }
 
     /// Like `new`, in `subnet` (the first three octets of an address).
