@@ -29,11 +29,11 @@ pub(super) fn checks(base: &str) -> Result<Vec<Check>, String> {
     selected.retain(|check| check.name == checks::BUILD || names.contains(&check.name.as_str()));
     if !packages.is_empty() {
         let selection = packages.iter().flat_map(|package| ["--package", package]);
-        selected.push(checks::cargo_test("crates", &selection.chain(["--tests"]).collect::<Vec<_>>()));
+        selected.push(checks::rust_tests("crates", &selection.chain(["--tests"]).collect::<Vec<_>>()));
     }
     if !binary_tests.is_empty() {
         let selection = binary_tests.iter().flat_map(|name| ["--test", name.trim_start_matches(BINARY_TEST)]);
-        selected.push(checks::cargo_test("binary", &selection.collect::<Vec<_>>()));
+        selected.push(checks::rust_tests("binary", &selection.collect::<Vec<_>>()));
     }
     Ok(selected)
 }

@@ -1,6 +1,7 @@
 //! Defines the checks: a table of workspace checks, plus one for each script that declares its own requirements
 //! (`k8s/run` and the `run` scripts under `tests/clients` and `tests/schemas`).
 
+use super::nextest;
 use crate::process::{clippy_env, is_ci, is_installed};
 use crate::{image, paths};
 use std::fs;
@@ -65,6 +66,10 @@ impl Check {
     pub(crate) fn is_client(&self) -> bool {
         self.lane == Lane::Client
     }
+
+    pub(crate) fn uses_nextest(&self) -> bool {
+        self.command.iter().any(|word| word == nextest::PLACEHOLDER)
+    }
 }
 
 struct CheckSpec {
@@ -75,14 +80,6 @@ struct CheckSpec {
     lane: Lane,
     schedule: Schedule,
 }
-
-/// Timing-sensitive tests, which measure latency or progress between kills and run as a separate check.
-const STALLED_FSYNC_TEST: &str = "stalled_fsync_does_not_delay_reads_or_memory_only_requests";
-const REPEATED_KILLS_TEST: &str = "repeated_kills_lose_no_acknowledged_data";
-const TRANSACTION_KILLS_TEST: &str = "exactly_once_holds_when_killed_in_every_transaction_phase";
-
-/// The tests of the memory limit, which depends on how the binary is built. They run on the client suites' binary.
-const LIMITS_TARGETS: &str = "--test=lim*";
 
 /// A check is killed after this multiple of its budget.
 const TIMEOUT_BUDGET_FACTOR: u32 = 4;
@@ -122,7 +119,7 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "unit",
-        command: &["cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--lib", "--bins"],
+        command: &["nextest", "--workspace", "--lib", "--bins"],
         needs: &[],
         budget_s: 480,
         lane: Lane::Compile,
@@ -154,24 +151,7 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "integration",
-        command: &[
-            "cargo",
-            "test",
-            "--locked",
-            "--workspace",
-            "--no-fail-fast",
-            // Every target except `LIMITS_TARGETS`. A pattern can exclude only single characters.
-            "--test=[!l]*",
-            "--test=l[!i]*",
-            "--test=li[!m]*",
-            "--",
-            "--skip",
-            STALLED_FSYNC_TEST,
-            "--skip",
-            REPEATED_KILLS_TEST,
-            "--skip",
-            TRANSACTION_KILLS_TEST,
-        ],
+        command: &["nextest", "--workspace", "--test=*"],
         needs: &["java"],
         budget_s: 900,
         lane: Lane::Shared,
@@ -179,21 +159,7 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "undisturbed",
-        command: &[
-            "cargo",
-            "test",
-            "--locked",
-            "--workspace",
-            "--no-fail-fast",
-            "--test",
-            "stalled_fsync",
-            "--test",
-            "crash",
-            "--",
-            STALLED_FSYNC_TEST,
-            REPEATED_KILLS_TEST,
-            TRANSACTION_KILLS_TEST,
-        ],
+        command: &["nextest", "--workspace", "--test=stalled_fsync", "--test=crash"],
         needs: &[],
         budget_s: 120,
         lane: Lane::Exclusive,
@@ -204,18 +170,11 @@ const CHECKS: &[CheckSpec] = &[
         name: "seaweedfs",
         command: &[
             "tests/clients/seaweedfs/with-store",
-            "cargo",
-            "test",
-            "--locked",
+            "nextest",
             "--workspace",
-            "--no-fail-fast",
-            "--test",
-            "backup",
-            "--test",
-            "stores",
-            "--",
-            "--ignored",
-            "real_store::",
+            "--test=backup",
+            "--test=stores",
+            "--run-ignored=only",
         ],
         needs: &["curl", "python3"],
         budget_s: 240,
@@ -232,7 +191,7 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "simulation",
-        command: &["cargo", "test", "--locked", "--workspace", "--test", "seeds", "--", "--ignored", "--nocapture"],
+        command: &["nextest", "--workspace", "--test=seeds", "--run-ignored=only", "--success-output=final"],
         needs: &[],
         budget_s: 600,
         lane: Lane::LowPriority,
@@ -360,8 +319,8 @@ pub(crate) enum Tier {
     Long,
 }
 
-/// Returns the checks to run, in order. A non-empty `wanted` selects checks, including slow ones, by a prefix of their
-/// name or its last component. Selecting a client suite also selects the build.
+/// Returns the checks to run, in order. A non-empty `wanted` selects checks by a prefix of their name or its last
+/// component, and slow ones by the whole of either. Selecting a client suite also selects the build.
 pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String> {
     let is_due = |schedule: Schedule| match schedule {
         Schedule::Quick => true,
@@ -383,7 +342,10 @@ pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String
         checks.push(limits(&broker));
     }
     if !wanted.is_empty() {
-        let is_wanted = |check: &Check| wanted.iter().any(|word| matches_name(&check.name, word));
+        let is_wanted = |check: &Check| match check.long_only_reason {
+            Some(_) if tier != Tier::Long => wanted.iter().any(|word| Path::new(&check.name).ends_with(word)),
+            _ => wanted.iter().any(|word| matches_name(&check.name, word)),
+        };
         let any_client = checks.iter().any(|check| check.is_client() && is_wanted(check));
         checks.retain(|check| is_wanted(check) || (any_client && check.name == BUILD));
     }
@@ -418,19 +380,19 @@ fn broker(is_full_run: bool) -> BrokerBinary {
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
 }
 
+/// The tests of the memory limit, which depends on how the binary is built. They run on the client suites' binary.
 fn limits(broker: &BrokerBinary) -> Check {
     // Cargo sets this variable itself, so only a runner can replace it.
     let runner = format!("target.'cfg(all())'.runner=['env','CARGO_BIN_EXE_ottla={}']", broker.program);
-    Check { lane: Lane::Client, ..cargo_test("limits", &["--config", &runner, "--workspace", LIMITS_TARGETS]) }
+    Check { lane: Lane::Client, ..rust_tests("limits", &["--config", &runner, "--workspace", "--test=limits"]) }
 }
 
-/// A check that runs the tests that `selection` gives to `cargo test`, except those that must run alone.
-pub(crate) fn cargo_test(name: &'static str, selection: &[&str]) -> Check {
-    let command = &["cargo", "test", "--locked", "--no-fail-fast"];
+/// A check that runs the tests of the targets in `selection`.
+pub(crate) fn rust_tests(name: &'static str, selection: &[&str]) -> Check {
+    let command = &[nextest::PLACEHOLDER];
     let spec = CheckSpec { name, command, needs: &[], budget_s: 900, lane: Lane::Shared, schedule: Schedule::Default };
     let mut check = from_spec(&spec);
-    let skips = ["--", "--skip", STALLED_FSYNC_TEST, "--skip", REPEATED_KILLS_TEST, "--skip", TRANSACTION_KILLS_TEST];
-    check.command.extend(selection.iter().chain(&skips).map(|&word| word.to_owned()));
+    check.command.extend(selection.iter().map(|&word| word.to_owned()));
     check
 }
 
@@ -440,8 +402,9 @@ fn matches_name(name: &str, word: &str) -> bool {
 
 fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
-    let runs_cargo_test = spec.command.windows(2).any(|words| words == ["cargo", "test"]);
-    let is_linted = runs_cargo_test || spec.command.ends_with(&["simulate", "quorum"]);
+    let expand = |word| if word == nextest::PLACEHOLDER { nextest::command(spec.name).to_vec() } else { vec![word] };
+    let runs_tests = spec.command.contains(&nextest::PLACEHOLDER) || spec.command.starts_with(&["cargo", "test"]);
+    let is_linted = runs_tests || spec.command.ends_with(&["simulate", "quorum"]);
     let linted = if is_linted { clippy_env() } else { Vec::new() };
     // The tests' JVMs are short-lived, so turn off their optimizing compiler: it would cost more CPU time than it
     // saves.
@@ -449,7 +412,7 @@ fn from_spec(spec: &CheckSpec) -> Check {
     let env = env.into_iter().chain(linted);
     Check {
         name: spec.name.to_owned(),
-        command: spec.command.iter().map(|&word| word.to_owned()).collect(),
+        command: spec.command.iter().copied().flat_map(expand).map(str::to_owned).collect(),
         env: env.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
         needs: spec.needs.iter().map(|&program| program.to_owned()).collect(),
         budget: Duration::from_secs(spec.budget_s),
@@ -514,16 +477,16 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
 mod tests {
     use super::*;
 
-    /// Checks that the timing-sensitive tests still exist, because they are selected by name to run alone. Cargo
-    /// reports success when a filter matches nothing, so a rename would otherwise go unnoticed.
+    /// A filter that matches nothing is no error, so a renamed test would silently lose its place in a check.
     #[test]
-    fn timing_sensitive_tests_exist() {
+    fn tests_that_the_profiles_name_exist() {
         let root = paths::root();
         let files = paths::source_files(&root).expect("the repository's files");
         let tests = files.iter().filter(|file| file.starts_with("tests/") && file.ends_with(".rs"));
         let source: String = tests.filter_map(|file| fs::read_to_string(root.join(file)).ok()).collect();
-        for name in [STALLED_FSYNC_TEST, REPEATED_KILLS_TEST, TRANSACTION_KILLS_TEST] {
-            assert!(source.contains(&format!("fn {name}(")), "no test is called {name}");
+        let profiles = fs::read_to_string(root.join(".config/nextest.toml")).expect("the profiles");
+        for (name, _) in profiles.split(" test(").skip(1).filter_map(|rest| rest.split_once(')')) {
+            assert!(source.contains(&format!("fn {name}")), "no test is called {name}");
         }
     }
 
@@ -552,6 +515,8 @@ mod tests {
         assert!(!names(Tier::Standard, &[]).contains(&"clients/three".to_owned()));
         assert!(names(Tier::Long, &[]).contains(&"clients/three".to_owned()));
         assert_eq!(names(Tier::Standard, &["mutants"]), ["mutants"]);
+        assert_eq!(names(Tier::Standard, &["quorum"]), ["quorum"]);
+        assert_eq!(names(Tier::Standard, &["three"]), [BUILD, "clients/three"]);
         assert_eq!(names(Tier::Standard, &["kcat"]), [BUILD, "clients/kcat"]);
         assert_eq!(names(Tier::Standard, &["limits"]), [BUILD, "limits"]);
         assert_eq!(names(Tier::Quick, &[]), ["fmt", "tidy", "clippy", "unit"]);

@@ -10,6 +10,7 @@
 
 mod changed;
 mod checks;
+mod nextest;
 mod retry;
 mod runner;
 mod summary;

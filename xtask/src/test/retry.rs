@@ -6,6 +6,7 @@
 //! because its log may lack a failure. What passes on the retry is reported as flaky, and is not counted as passed.
 
 use super::checks::Check;
+use super::nextest::{self, TestCase};
 use super::runner;
 use super::summary::{self, CheckResult, Counts, FIRST_ATTEMPT_LOG_SUFFIX, Verdict};
 use std::fs;
@@ -34,7 +35,7 @@ pub(super) fn run(checks: &[Check], finished: &mut [CheckResult]) {
         let Some(check) = checks.iter().find(|check| check.name == result.name) else { continue };
         let Some(log) = &result.log else { continue };
         let Ok(text) = fs::read(log) else { continue };
-        if let Some(retry) = retry_check(check, &String::from_utf8_lossy(&text))
+        if let Some(retry) = retry_check(check, &String::from_utf8_lossy(&text), &result.tests)
             && fs::rename(log, log.with_extension(FIRST_ATTEMPT_LOG_SUFFIX)).is_ok()
         {
             *result = merge_attempts(runner::run(&retry), result);
@@ -43,10 +44,10 @@ pub(super) fn run(checks: &[Check], finished: &mut [CheckResult]) {
     }
 }
 
-/// Returns what to run again, given the log of the first attempt: a whole suite that `flaky_suites.txt` lists, or the
+/// Returns what to run again, given the results of the first attempt: a whole suite that `flaky_suites.txt` lists, or the
 /// tests that timed out.
-fn retry_check(check: &Check, log: &str) -> Option<Check> {
-    if log.contains(BROKER_PANIC) {
+fn retry_check(check: &Check, log: &str, tests: &[TestCase]) -> Option<Check> {
+    if log.contains(BROKER_PANIC) || tests.iter().any(|test| test.output.contains(BROKER_PANIC)) {
         return None;
     }
     let mut retry = check.clone();
@@ -54,16 +55,9 @@ fn retry_check(check: &Check, log: &str) -> Option<Check> {
         let is_listed = flaky_suites().any(|(name, _)| name == check.name);
         return (is_listed && !log.contains(PANIC)).then_some(retry);
     }
-    let failed = failed_tests(log).filter(|failed| failed.len() <= TESTS_MAX)?;
-    if !failed.iter().all(|test| has_only_timed_out(test, log)) {
-        return None;
-    }
-    if !retry.command.iter().any(|word| word == "--") {
-        retry.command.push("--".to_owned());
-    }
-    retry.command.push("--exact".to_owned());
-    retry.command.extend(failed);
-    Some(retry)
+    let failed: Vec<_> = tests.iter().filter(|test| test.has_failed).collect();
+    retry.command.extend(nextest::selection(&failed));
+    ((1..=TESTS_MAX).contains(&failed.len()) && failed.into_iter().all(has_only_timed_out)).then_some(retry)
 }
 
 /// The name and the reason of each suite in `flaky_suites.txt`.
@@ -72,36 +66,12 @@ fn flaky_suites() -> impl Iterator<Item = (&'static str, &'static str)> {
     entries.map(|line| line.split_once(": ").unwrap_or((line, "")))
 }
 
-/// Whether `test` panicked, and the log holds no panic other than a timeout, from any thread or any broker.
-fn has_only_timed_out(test: &str, log: &str) -> bool {
-    let mut panics = log.lines().zip(log.lines().skip(1)).filter(|(line, _)| line.contains(PANIC));
-    panics.clone().any(|(line, _)| line.starts_with(&format!("thread '{test}'")))
+/// Whether `test` panicked, and printed no panic other than a timeout, from any thread or any broker.
+fn has_only_timed_out(test: &TestCase) -> bool {
+    let lines = test.output.lines();
+    let mut panics = lines.clone().zip(lines.skip(1)).filter(|(line, _)| line.contains(PANIC));
+    panics.clone().any(|(line, _)| line.starts_with(&format!("thread '{}'", test.name)))
         && panics.all(|(_, message)| message.contains(TIMEOUT_MARKER))
-}
-
-/// Returns the failed test names listed under each binary's last "failures:". Returns `None` if there was any other
-/// failure, such as a compile error or a crashed binary.
-fn failed_tests(text: &str) -> Option<Vec<String>> {
-    let lines_with = |start: &str| text.lines().filter(|line| line.starts_with(start)).count();
-    let binaries = lines_with("error: test failed, to rerun pass");
-    if binaries == 0 || binaries != lines_with("test result: FAILED") || lines_with("error: could not compile") > 0 {
-        return None;
-    }
-    // Require Cargo's final count of failed targets, which shows that every test binary ran. Cargo prints it only with
-    // `--no-fail-fast`; without that flag, it stops at the first binary that fails.
-    if lines_with(&format!("error: {binaries} target")) != 1 {
-        return None;
-    }
-    let mut names = Vec::new();
-    let mut inside = false;
-    for line in text.lines() {
-        match line.strip_prefix("    ") {
-            Some(name) if inside && !names.iter().any(|known| known == name) => names.push(name.to_owned()),
-            Some(_) if inside => {}
-            _ => inside = line == "failures:",
-        }
-    }
-    Some(names)
 }
 
 fn merge_attempts(second: CheckResult, first: &CheckResult) -> CheckResult {
@@ -111,7 +81,7 @@ fn merge_attempts(second: CheckResult, first: &CheckResult) -> CheckResult {
     }
     let counts = Counts { flaky: first.counts.failed, failed: 0, ..first.counts };
     let remark = format!("passed only on a retry; first try: {}", first.remark);
-    CheckResult { elapsed, counts, remark, verdict: Verdict::Flaky, ..second }
+    CheckResult { elapsed, counts, remark, verdict: Verdict::Flaky, tests: first.tests.clone(), ..second }
 }
 
 #[cfg(test)]
@@ -119,48 +89,28 @@ mod tests {
     use super::*;
     use crate::test::checks::{self, Tier};
 
-    const FAILED_OUTPUT: &str = "test a::b ... FAILED\n\nfailures:\n\n---- a::b stdout ----\n    left: 1\n\nfailures:\n    a::b\n    c\n\n\
-                       test result: FAILED. 1 passed; 2 failed\n\nerror: test failed, to rerun pass `--test one`\n    indented\n";
-
-    #[test]
-    fn failed_tests_are_parsed_from_cargo_output() {
-        let text = format!(
-            "{FAILED_OUTPUT}failures:\n    c\n\ntest result: FAILED.\nerror: test failed, to rerun pass `x`\nerror: 2 targets failed:\n"
-        );
-        assert_eq!(failed_tests(&text), Some(vec!["a::b".to_owned(), "c".to_owned()]));
-        assert!(failed_tests(&format!("{FAILED_OUTPUT}error: 1 target failed:\n    `-p x`\n")).is_some());
-    }
-
-    #[test]
-    fn incomplete_run_is_not_retried() {
-        assert_eq!(failed_tests(FAILED_OUTPUT), None, "cargo was stopped");
-        let crashed =
-            format!("{FAILED_OUTPUT}error: test failed, to rerun pass `--test crashed`\nerror: 2 targets failed:\n");
-        assert_eq!(failed_tests(&crashed), None, "a binary was killed by a signal");
-        let broken = format!("{FAILED_OUTPUT}error: could not compile `x`\nerror: 1 target failed:\n");
-        assert_eq!(failed_tests(&broken), None, "a binary is missing");
-    }
-
     fn check(name: &str) -> Check {
         let checks = checks::checks(Tier::Long, &[]).unwrap();
         checks.into_iter().find(|check| check.name == name).unwrap_or_else(|| panic!("no check is named {name}"))
     }
 
-    /// Cargo's output when the test `a::b` fails and has printed `output`.
-    fn failure(output: &str) -> String {
-        format!(
-            "test a::b ... FAILED\n\nfailures:\n\n---- a::b stdout ----\n{output}\n\nfailures:\n    a::b\n\n\
-             test result: FAILED. 1 passed; 1 failed\n\nerror: test failed, to rerun pass `--test cluster`\n\
-             error: 1 target failed:\n"
-        )
+    fn failure(output: &str) -> TestCase {
+        let (binary, name) = ("ottla::cluster".to_owned(), "a::b".to_owned());
+        TestCase { binary, name, has_failed: true, elapsed: std::time::Duration::ZERO, output: output.to_owned() }
     }
 
     const TIMEOUT: &str = "thread 'a::b' (7) panicked at tests/a.rs:1:1:\n[timeout] the broker does not start";
 
     #[test]
     fn only_the_timed_out_test_is_retried() {
-        let retry = retry_check(&check("integration"), &failure(TIMEOUT)).unwrap();
-        assert!(retry.command.ends_with(&["--exact".to_owned(), "a::b".to_owned()]));
+        let passed = TestCase { name: "c".to_owned(), has_failed: false, ..failure("") };
+        let retry = retry_check(&check("integration"), "", &[passed, failure(TIMEOUT)]).unwrap();
+        assert_eq!(retry.command.last().unwrap(), "binary_id(=ottla::cluster) & test(=a::b)");
+    }
+
+    #[test]
+    fn check_without_a_report_is_not_retried() {
+        assert!(retry_check(&check("integration"), "error: could not compile `x`", &[]).is_none());
     }
 
     #[test]
@@ -172,17 +122,20 @@ mod tests {
             format!("{TIMEOUT}\nthread 'main' panicked at broker/src/run.rs:3:3:\nindex out of bounds"),
             format!("{TIMEOUT}\nthe broker panicked: node 2"),
         ] {
-            assert!(retry_check(&check("integration"), &failure(&output)).is_none(), "{output}");
+            assert!(
+                retry_check(&check("integration"), "", &[failure(TIMEOUT), failure(&output)]).is_none(),
+                "{output}"
+            );
         }
     }
 
     #[test]
     fn only_listed_suites_are_retried_and_not_after_a_panic() {
         let failed = "RESULT passed=3 failed=1 skipped=0\n";
-        assert!(retry_check(&check("clients/dapr"), failed).is_some());
-        assert!(retry_check(&check("clients/streams"), failed).is_none());
+        assert!(retry_check(&check("clients/dapr"), failed, &[]).is_some());
+        assert!(retry_check(&check("clients/streams"), failed, &[]).is_none());
         let panicked = format!("{failed}12:thread 'main' panicked at broker/src/run.rs:3:3:\n");
-        assert!(retry_check(&check("clients/dapr"), &panicked).is_none());
+        assert!(retry_check(&check("clients/dapr"), &panicked, &[]).is_none());
     }
 
     #[test]

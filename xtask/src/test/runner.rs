@@ -1,6 +1,7 @@
-//! Runs one check with a timeout, logs its output and parses its test counts.
+//! Runs one check with a timeout, logs its output and collects its results.
 
 use super::checks::{BUILD, Check, Lane};
+use super::nextest::{self, TestCase};
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use crate::process::{is_installed, remove_package_variables, wait};
@@ -10,30 +11,36 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+/// The start of the line in which a script reports its counts.
+const RESULT: &str = "RESULT ";
+
 pub(super) fn run(check: &Check) -> CheckResult {
     if let Some(missing) = check.needs.iter().find(|program| !is_installed(program)) {
         return CheckResult::missing(&check.name, missing);
     }
     let log = paths::target().join("test-logs").join(format!("{}.log", check.name.replace('/', "-")));
+    let _ = fs::remove_file(nextest::report_path(&check.name));
     let started = Instant::now();
     let exit_status = spawn(check, &log).and_then(|child| wait(child, check.timeout));
-    let text = fs::read(&log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let counts = counts(&text);
     let elapsed = started.elapsed();
-    let (verdict, remark) = match exit_status {
-        Ok(Some(status)) if status.success() && counts.failed == 0 => {
-            (Verdict::Passed, over_budget(elapsed, check.budget))
-        }
-        Ok(Some(status)) => (Verdict::Failed, status.to_string()),
-        Ok(None) => (Verdict::Killed, format!("timed out after {} s", check.timeout.as_secs())),
-        Err(reason) => (Verdict::Failed, reason),
+    let text = fs::read(&log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
+    // A wrapper that skips its command prints a result line instead.
+    let has_report = check.uses_nextest() && !text.lines().any(|line| line.starts_with(RESULT));
+    let report = if has_report { nextest::read_report(&check.name) } else { Ok(Vec::new()) };
+    let tests = report.as_deref().unwrap_or_default();
+    let counts = counts(&text, tests);
+    let (verdict, remark) = match (exit_status, &report) {
+        (Ok(Some(status)), _) if !status.success() || counts.failed > 0 => (Verdict::Failed, status.to_string()),
+        (Ok(None), _) => (Verdict::Killed, format!("timed out after {} s", check.timeout.as_secs())),
+        (Err(ref reason), _) | (_, &Err(ref reason)) => (Verdict::Failed, reason.clone()),
+        _ => (Verdict::Passed, over_budget(elapsed, check.budget)),
     };
     CheckResult {
         name: check.name.clone(),
         verdict,
         counts: counts.at_least_one(verdict == Verdict::Passed),
-        binary_times: binary_times(&text),
-        skip_reasons: skipped_tests(&text).into_values().map(str::to_owned).collect(),
+        skip_reasons: skipped_tests(&text, tests).into_values().map(str::to_owned).collect(),
+        tests: report.unwrap_or_default(),
         elapsed,
         remark,
         log: Some(log),
@@ -76,52 +83,23 @@ fn over_budget(elapsed: Duration, budget: Duration) -> String {
     if elapsed <= budget { String::new() } else { format!("over its budget of {} s", budget.as_secs()) }
 }
 
-/// Parses each test binary's duration from Cargo's `Running tests/a.rs (…)` and `…; finished in 1.20s` lines.
-fn binary_times(text: &str) -> Vec<(String, Duration)> {
-    let mut binary_times = Vec::new();
-    let mut binary = None;
-    for line in text.lines() {
-        if let Some(running) = line.trim_start().strip_prefix("Running ") {
-            // The name in `(target/debug/deps/broker-0123456789abcdef)` distinguishes packages, which all print
-            // `unittests src/lib.rs`.
-            let program = running.rsplit('/').next().and_then(|file| file.rsplit_once('-')).map(|(name, _)| name);
-            binary = program.map(|program| format!("{program} {}", running.split(" (").next().unwrap_or_default()));
-        } else if let Some((_, time)) = line.rsplit_once("; finished in ")
-            && let Some(name) = binary.take()
-            && let Ok(seconds) = time.trim_end_matches('s').parse()
-        {
-            binary_times.push((name, Duration::from_secs_f64(seconds)));
-        }
+/// Adds up the tests of a report, and the counts that scripts have printed.
+fn counts(log: &str, tests: &[TestCase]) -> Counts {
+    let failed = tests.iter().filter(|test| test.has_failed).count() as u64;
+    let mut sum = Counts { passed: tests.len() as u64 - failed, failed, ..Counts::default() };
+    for result in log.lines().filter_map(|line| line.strip_prefix(RESULT)) {
+        sum.passed += number_after(result, "passed=");
+        sum.failed += number_after(result, "failed=");
+        sum.skipped += number_after(result, "skipped=");
     }
-    binary_times
-}
-
-/// Parses the test counts printed by Cargo's test harness and by the client suites.
-fn counts(text: &str) -> Counts {
-    let mut sum = Counts::default();
-    for line in text.lines() {
-        if let Some(result) = line.trim_start().strip_prefix("test result: ") {
-            sum.passed += number_before(result, " passed");
-            sum.failed += number_before(result, " failed");
-            sum.skipped += number_before(result, " ignored");
-        } else if let Some(result) = line.strip_prefix("RESULT ") {
-            sum.passed += number_after(result, "passed=");
-            sum.failed += number_after(result, "failed=");
-            sum.skipped += number_after(result, "skipped=");
-        }
-    }
-    let returned_early = (skipped_tests(text).len() as u64).min(sum.passed);
-    Counts { passed: sum.passed - returned_early, skipped: sum.skipped + returned_early, ..sum }
+    let returned_early = skipped_tests(log, tests).len() as u64;
+    Counts { passed: sum.passed.saturating_sub(returned_early), skipped: sum.skipped + returned_early, ..sum }
 }
 
 /// The tests that reported a missing prerequisite (`tests/support/src/skips.rs`), each with the details.
-fn skipped_tests(text: &str) -> BTreeMap<&str, &str> {
-    text.lines().filter_map(|line| line.strip_prefix("SKIPPED ")?.split_once(": ")).collect()
-}
-
-fn number_before(line: &str, word: &str) -> u64 {
-    let head = line.split(word).next().unwrap_or_default();
-    head.rsplit(' ').next().and_then(|number| number.parse().ok()).unwrap_or(0)
+fn skipped_tests<'a>(log: &'a str, tests: &'a [TestCase]) -> BTreeMap<&'a str, &'a str> {
+    let lines = tests.iter().flat_map(|test| test.output.lines()).chain(log.lines());
+    lines.filter_map(|line| line.strip_prefix("SKIPPED ")?.split_once(": ")).collect()
 }
 
 fn number_after(line: &str, word: &str) -> u64 {
@@ -141,25 +119,20 @@ fn reproduce_command(check: &Check) -> String {
 mod tests {
     use super::*;
 
+    fn test(has_failed: bool, output: &str) -> TestCase {
+        let (binary, name) = ("ottla::system".to_owned(), "a::b".to_owned());
+        TestCase { binary, name, has_failed, elapsed: Duration::ZERO, output: output.to_owned() }
+    }
+
     #[test]
-    fn counts_are_summed_over_cargo_and_suite_result_lines() {
-        let text = "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out\n\
-                    noise\nRESULT passed=40 failed=2 skipped=1\n";
-        assert_eq!(counts(text), Counts { passed: 52, flaky: 0, failed: 2, skipped: 4 });
+    fn counts_are_summed_over_tests_and_result_lines() {
+        let found = counts("noise\nRESULT passed=40 failed=2 skipped=1\n", &[test(false, ""), test(true, "")]);
+        assert_eq!(found, Counts { passed: 41, flaky: 0, failed: 3, skipped: 1 });
     }
 
     #[test]
     fn test_that_returns_early_is_counted_as_skipped() {
-        let text = "\nSKIPPED a::b: no strace\n\nSKIPPED a::b: no strace\ntest a::b ... ok\n\
-                    test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out\n";
-        assert_eq!(counts(text), Counts { passed: 2, flaky: 0, failed: 0, skipped: 2 });
-    }
-
-    #[test]
-    fn duration_of_each_test_binary_is_parsed() {
-        let text = "     Running unittests src/lib.rs (target/debug/deps/broker-0123)\n\
-                    test result: ok. 1 passed; 0 filtered out; finished in 1.50s\n\
-                    Running tests/cli.rs (target/debug/deps/cli-4567)\nerror: it crashed\n";
-        assert_eq!(binary_times(text), [("broker unittests src/lib.rs".to_owned(), Duration::from_millis(1500))]);
+        let tests = [test(false, "\nSKIPPED a::b: no strace\n\nSKIPPED a::b: no strace\n"), test(false, "")];
+        assert_eq!(counts("", &tests), Counts { passed: 1, flaky: 0, failed: 0, skipped: 1 });
     }
 }

@@ -5,14 +5,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::nextest::TestCase;
+
 /// File name suffix for the log of the first attempt of a retried check.
 pub(super) const FIRST_ATTEMPT_LOG_SUFFIX: &str = "first.log";
 
 /// Number of slowest items to list.
 const SLOWEST: usize = 10;
 
-/// Lines of a failed check's log that are shown.
+/// Lines that are shown of a failed test's output, or of a failed check's log.
 const TAIL_LINES: usize = 40;
+/// Number of failed tests of one check whose output is shown.
+const FAILURES_SHOWN: usize = 10;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
@@ -52,8 +56,8 @@ pub(crate) struct CheckResult {
     pub(crate) verdict: Verdict,
     pub(crate) counts: Counts,
     pub(crate) elapsed: Duration,
-    /// Durations of the check's test binaries, parsed from its log.
-    pub(crate) binary_times: Vec<(String, Duration)>,
+    /// The check's Rust tests. Those of a retried check are from its first attempt, unless the second has failed too.
+    pub(crate) tests: Vec<TestCase>,
     /// What the tests that returned early lacked.
     pub(crate) skip_reasons: BTreeSet<String>,
     pub(crate) remark: String,
@@ -72,7 +76,7 @@ impl CheckResult {
             verdict: Verdict::Skipped,
             counts: Counts { skipped: 1, ..Counts::default() },
             elapsed: Duration::ZERO,
-            binary_times: Vec::new(),
+            tests: Vec::new(),
             skip_reasons: BTreeSet::new(),
             remark: reason.to_owned(),
             log: None,
@@ -125,7 +129,7 @@ pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String
         println!(
             "\n==== {} is flaky; its first try ====\n{}\nlog: {}",
             result.name,
-            read_excerpt(&first),
+            excerpt(result, &first),
             first.display()
         );
     }
@@ -133,7 +137,7 @@ pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String
     for result in &failures {
         println!("\n==== {} ====", result.name);
         if let Some(log) = &result.log {
-            println!("{}", read_excerpt(log));
+            println!("{}", excerpt(result, log));
             println!("log: {}", log.display());
             println!("reproduce: {}", result.reproduce_command);
         } else {
@@ -146,46 +150,26 @@ pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String
     Err(format!("{} of {} checks failed", failures.len(), all.len()))
 }
 
-/// Returns the slowest items: individual test binaries, and each check's remaining time, which is usually compilation.
+/// Returns the slowest checks and tests.
 fn slowest(all: &[CheckResult]) -> Vec<(String, Duration)> {
     let mut found = Vec::new();
     for result in all {
-        let in_tests: Duration = result.binary_times.iter().map(|(_, elapsed)| *elapsed).sum();
-        let label = if result.binary_times.is_empty() {
-            result.name.clone()
-        } else {
-            format!("{}: build and setup", result.name)
-        };
-        found.push((label, result.elapsed.saturating_sub(in_tests)));
-        found.extend(result.binary_times.iter().map(|(part, elapsed)| (format!("{}: {part}", result.name), *elapsed)));
+        found.push((result.name.clone(), result.elapsed));
+        found.extend(result.tests.iter().map(|test| (format!("{}: {}", result.name, test.name), test.elapsed)));
     }
     found.sort_by_key(|(_, elapsed)| std::cmp::Reverse(*elapsed));
     found.truncate(SLOWEST);
     found
 }
 
-fn read_excerpt(log: &Path) -> String {
-    excerpt(&String::from_utf8_lossy(&fs::read(log).unwrap_or_default()))
-}
-
-/// Returns the end of each failed test binary's output, or the end of the log if there is none. With `--no-fail-fast`,
-/// the end of the log usually belongs to a binary that passed.
-fn excerpt(log: &str) -> String {
-    let lines: Vec<&str> = log.lines().collect();
-    let tail_before = |end: usize| lines[end.saturating_sub(TAIL_LINES)..end].join("\n");
-    let failures = (0..lines.len()).filter(|&index| lines[index].starts_with("test result: FAILED"));
-    let tails: Vec<String> = failures.map(tail_before).collect();
-    if tails.is_empty() { tail_before(lines.len()) } else { tails.join("\n...\n") }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn excerpt_shows_a_failure_that_passing_tests_follow() {
-        let passing = "test other ... ok\n".repeat(2 * TAIL_LINES);
-        assert_eq!(excerpt(&format!("the reason\ntest result: FAILED. 0 passed\n{passing}")), "the reason");
-        assert!(excerpt(&format!("{passing}error: linking failed\n")).ends_with("ok\nerror: linking failed"));
-    }
+/// Returns the end of each failed test's output, or the end of the log if there is none.
+fn excerpt(result: &CheckResult, log: &Path) -> String {
+    let tail = |text: &str| {
+        let lines: Vec<&str> = text.lines().collect();
+        lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
+    };
+    let failures = result.tests.iter().filter(|test| test.has_failed).take(FAILURES_SHOWN);
+    let tails: Vec<_> =
+        failures.map(|test| format!("-- {} {}\n{}", test.binary, test.name, tail(&test.output))).collect();
+    if tails.is_empty() { tail(&String::from_utf8_lossy(&fs::read(log).unwrap_or_default())) } else { tails.join("\n") }
 }
