@@ -9,7 +9,7 @@ use state::cluster::Removal;
 
 use crate::consensus::request_validation::lost_entries_message;
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
-use crate::types::{LogId, Member, RaftId, generation, is_quorum, log_ids_conflict, node_id};
+use crate::types::{LogId, Member, Membership, RaftId, generation, is_quorum, log_ids_conflict, node_id};
 use crate::wal::WalPosition;
 
 pub(super) const RECOVERY_HINT: &str =
@@ -33,6 +33,8 @@ pub(super) struct AdmissionInputs<'a> {
     pub(super) grace_expired: bool,
     /// Whether this node joins as a new node if it has been removed from the cluster.
     pub(super) may_rejoin: bool,
+    /// Whether the entry that added this node is known to be committed. A failover may have discarded it otherwise.
+    pub(super) is_join_confirmed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,6 +119,12 @@ pub(super) fn rollback_evidence(
     })
 }
 
+/// Whether `membership` shows that the entry which added the node `id` is committed.
+pub(super) fn is_join_confirmed(membership: &Membership, id: RaftId, committed: Option<LogId>) -> bool {
+    membership.voter_ids().any(|voter| voter == id)
+        || *membership.log_id() <= committed && membership.nodes().any(|(member, _)| *member == id)
+}
+
 pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     let AdmissionInputs { own, peers, .. } = *inputs;
     if let Some(controller) = peers.iter().find(|peer| peer.is_active_controller()) {
@@ -126,7 +134,7 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
                 own.member.node_id
             )),
             Some(_) => AdmissionDecision::Rejoin(controller.member.clone()),
-            None => decide_with_controller(own, controller),
+            None => decide_with_controller(inputs, controller),
         };
     }
     let all = || peers.iter().chain([own]);
@@ -185,7 +193,8 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     rebuild(inputs, longest).unwrap_or_else(|reason| AdmissionDecision::Wait(format!("{reason}; {RECOVERY_HINT}")))
 }
 
-fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> AdmissionDecision {
+fn decide_with_controller(inputs: &AdmissionInputs<'_>, controller: &NodeReport) -> AdmissionDecision {
+    let own = inputs.own;
     let (node_id, controller_id) = (own.member.node_id, controller.member.node_id);
     if let (Some(committed), Some(status)) = (own.committed(), controller.status()) {
         let is_too_short = status.last_log_id.is_none_or(|last| last.index < committed.index);
@@ -196,7 +205,7 @@ fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Admissio
     }
     let generations = || controller.generations(node_id).map(|(_, member)| member.directory_id.as_str());
     let own_directory_id = own.member.directory_id.as_str();
-    if own.committed().is_some() && generations().next().is_none() {
+    if own.committed().is_some() && inputs.is_join_confirmed && generations().next().is_none() {
         return AdmissionDecision::Stop(format!(
             "the active controller, node {controller_id}, has no record of node.id={node_id}, although this node has \
              been a member: the controllers have lost their data. This node's files are unchanged. If node \

@@ -145,9 +145,8 @@ impl Node {
     /// Asks to join again if a failover has discarded the entry that added this node. No leader would contact it otherwise.
     async fn repeat_lost_join(&self, handles: &RaftHandles, round: &PollRound) -> Result<(), RaftError> {
         let metrics = handles.raft.metrics().borrow().clone();
-        let own = &metrics.membership_config;
-        let is_confirmed = own.voter_ids().any(|id| id == handles.id)
-            || *own.log_id() <= metrics.last_applied && own.nodes().any(|(id, _)| *id == handles.id);
+        let is_confirmed =
+            super::admission::is_join_confirmed(&metrics.membership_config, handles.id, metrics.last_applied);
         let lacks_this_node = |info: &NodeInfo| {
             info.status.as_ref().is_some_and(|status| status.is_active_controller)
                 && !info.members.contains_key(&handles.id)

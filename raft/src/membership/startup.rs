@@ -168,7 +168,16 @@ impl Node {
             }
             let grace_expired = grace_start.is_some_and(|start: Instant| start.elapsed() >= ABSENT_PEER_GRACE);
             let (is_list_complete, may_rejoin) = (round.is_list_complete, self.me.role.rejoins_after_removal);
-            let inputs = AdmissionInputs { own: &own, peers: &peers, is_list_complete, grace_expired, may_rejoin };
+            let own_id = stored.directory.state.meta.raft_id();
+            let is_join_confirmed = admission::is_join_confirmed(&stored.summary.membership, own_id, own.committed());
+            let inputs = AdmissionInputs {
+                own: &own,
+                peers: &peers,
+                is_list_complete,
+                grace_expired,
+                may_rejoin,
+                is_join_confirmed,
+            };
             match admission::decide(&inputs) {
                 AdmissionDecision::Resume { has_controller } => {
                     // Vote for no candidate whose log lacks an entry that a peer reports as committed. Raft's own rules

@@ -41,7 +41,14 @@ fn controller(node_id: i32, index: u64) -> NodeReport {
 }
 
 fn decision(own: NodeReport, peers: &[NodeReport], grace_expired: bool) -> AdmissionDecision {
-    decide(&AdmissionInputs { own: &own, peers, is_list_complete: peers.len() == 2, grace_expired, may_rejoin: false })
+    decide(&AdmissionInputs {
+        own: &own,
+        peers,
+        is_list_complete: peers.len() == 2,
+        grace_expired,
+        may_rejoin: false,
+        is_join_confirmed: true,
+    })
 }
 
 #[test]
@@ -102,6 +109,24 @@ fn a_node_stops_if_the_controller_lacks_its_committed_entries() {
             "{decision:?}"
         );
     }
+}
+
+#[test]
+fn a_node_that_the_controller_does_not_know_joins_again_only_if_its_join_may_have_been_discarded() {
+    let (own, peers) = (report(4, LogHealth::Intact, 5), [controller(2, 9)]);
+    let decide = |is_join_confirmed| {
+        let (is_list_complete, grace_expired, may_rejoin) = (true, false, false);
+        decide(&AdmissionInputs {
+            own: &own,
+            peers: &peers,
+            is_list_complete,
+            grace_expired,
+            may_rejoin,
+            is_join_confirmed,
+        })
+    };
+    assert_eq!(decide(false), AdmissionDecision::Rejoin(member(2)));
+    assert!(matches!(decide(true), AdmissionDecision::Stop(reason) if reason.contains("lost their data")));
 }
 
 #[test]
