@@ -3,6 +3,7 @@
 use bucket::ObjectInfo;
 use deletion::Deletion;
 
+use crate::block::ObjectWriter;
 use crate::error::ArchiveError;
 use crate::keys::{PointKey, SliceKey, generation_key};
 use crate::store::Archive;
@@ -57,13 +58,23 @@ impl Archive {
         Ok(self.bucket().delete_where(directory, &mut selects).await?)
     }
 
-    /// Removes the description of a generation that has no other objects.
+    /// Removes the description of a generation, unless it has a restore point.
     pub async fn remove_unused_generation(&self, name: &str) -> Result<(), ArchiveError> {
-        self.delete_abandoned(generation_key(name)).await
+        let reason = Deletion::Abandoned { is_used: !self.catalog().await?.points(name).is_empty() };
+        Ok(self.bucket().delete(Vec::from_iter(reason.is_safe().then(|| generation_key(name)))).await?)
     }
 
-    /// Deletes an object that the caller has written, and to which nothing refers.
-    pub async fn delete_abandoned(&self, key: String) -> Result<(), ArchiveError> {
-        Ok(self.bucket().delete(vec![key]).await?)
+    /// Stores `object`, which must have a new key, only while `test` runs. Nothing can refer to it afterwards.
+    pub async fn with_test_object<T>(
+        &self,
+        object: ObjectWriter,
+        test: impl Future<Output = T>,
+    ) -> Result<T, ArchiveError> {
+        let key = object.key().to_owned();
+        self.put(object).await?;
+        let result = test.await;
+        // If this fails, a sweep deletes the object.
+        let _ = self.bucket().delete(vec![key]).await;
+        Ok(result)
     }
 }

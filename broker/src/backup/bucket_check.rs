@@ -120,11 +120,9 @@ impl BucketCheck {
         let key = shared_key(generation, point_number, new_id()?);
         let mut object = archive.writer(key.clone());
         object.push_document(&Document::new(&node_id));
-        archive.put(object).await?;
-        let request = Request::FindObject { generation: generation.to_owned(), key: key.clone() };
-        let responses = join_all(others.iter().map(|id| send_to_peer(&self.cluster, *id, &request))).await;
-        // If this fails, a sweep deletes the object.
-        let _ = archive.delete_abandoned(key).await;
+        let request = Request::FindObject { generation: generation.to_owned(), key };
+        let find = join_all(others.iter().map(|id| send_to_peer(&self.cluster, *id, &request)));
+        let responses = archive.with_test_object(object, find).await?;
         for (id, response) in others.into_iter().zip(responses) {
             match response {
                 Ok(Response::Found(false)) => {
