@@ -175,6 +175,14 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     .at_least(1 << 20)
     .sized_by_memory(),
     Key::broker(
+        "ottla.metadata.snapshot.interval.entries",
+        Int,
+        "10000",
+        "The number of metadata log entries between snapshots. A node that lacks more entries than this may be sent the \
+         latest snapshot instead.",
+    )
+    .at_least(10),
+    Key::broker(
         "ottla.metrics.clients.bytes",
         Long,
         "8388608",

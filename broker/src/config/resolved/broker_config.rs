@@ -270,6 +270,7 @@ impl BrokerConfig {
             unclean_leader_election: self.topic_values.get("unclean.leader.election.enable")
                 == Some(&Value::Boolean(true)),
             disk_stall_timeout_ms: values.unsigned("ottla.disk.stall.timeout.ms"),
+            snapshot_interval_entries: values.unsigned("ottla.metadata.snapshot.interval.entries"),
             vote_timeout_ms: values.unsigned("controller.quorum.election.timeout.ms").max(100),
             election_backoff_max_ms: values.unsigned("controller.quorum.election.backoff.max.ms"),
             request_timeout_ms: values.unsigned("controller.quorum.request.timeout.ms").max(200),
