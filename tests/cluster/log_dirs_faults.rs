@@ -10,6 +10,7 @@ use test_support::log_dirs::log_dirs_setting;
 use test_support::supervisor::{Node, Supervisor};
 
 use crate::metadata_damage::DAMAGES;
+use crate::one_partition::{self, RECORD_BYTES, TOPIC};
 use crate::runbook::{
     assert_all_records_readable, assert_exits_with, consume, copy, create_topic_with_records, ottla, produce, records,
     run, start_healthy, until_ready,
@@ -185,4 +186,19 @@ async fn damaged_directory_files_need_no_operator() {
         assert_all_records_readable(&mut cluster, &TOPICS).await;
     }
     assert!(cluster.restarts == 0 && !cluster.node(1).log().contains("offline"));
+}
+
+#[tokio::test]
+async fn replica_that_cannot_be_placed_is_reported_once_and_placed_later() {
+    let (mut cluster, [a, ..]) = start(3, false).await;
+    // No file can be created under this name, so the table of directories cannot be replaced.
+    let obstacle = a.join("ottla-replica-dirs.tmp");
+    fs::create_dir(&obstacle).unwrap();
+    one_partition::run(&mut cluster, &format!("kafka-topics --create --topic {TOPIC} --replica-assignment 2:3:1"))
+        .await;
+    one_partition::until_state(&mut cluster, 2, |_, isr| !isr.contains(&1)).await;
+    one_partition::produce(&cluster, TOPIC, 20, RECORD_BYTES).await;
+    fs::remove_dir(obstacle).unwrap();
+    one_partition::until_state(&mut cluster, 2, |_, isr| isr.contains(&1)).await;
+    assert_eq!(cluster.client().await.topic(TOPIC).await.unwrap().partitions[0].leader_epoch, 1);
 }

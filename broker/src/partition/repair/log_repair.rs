@@ -138,7 +138,7 @@ impl Partitions {
     /// Takes the next repair step for an offline replica whose data loss is known to the controller. Blocks on the
     /// disk.
     pub(crate) fn repair(&self, key: PartitionKey) {
-        let Some(dir) = self.dir_of(key) else { return };
+        let Some(dir) = self.dir_of(key).or_else(|| self.place_offline_replica(key)) else { return };
         let (image, log_dir) = (self.image(), &dir.log_dir);
         let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };
         let Some(name) = image.topic_by_id(key.0).map(|topic| topic_partition(topic, key.1)) else { return };
@@ -164,6 +164,14 @@ impl Partitions {
                 self.offline.alter(&key, |_, _| RepairStage::Unreadable { end_offset, is_damaged });
             }
         }
+    }
+
+    /// Gives a directory to a new replica that could get none when it was assigned, as on a full disk.
+    fn place_offline_replica(&self, key: PartitionKey) -> Option<&Arc<LocalDir>> {
+        let _image_lock = lock(&self.last_applied);
+        // Its loss must not be reported again, because each report starts a leader epoch.
+        *self.offline.get_mut(&key)? = RepairStage::Unreadable { end_offset: 0, is_damaged: false };
+        self.dir_for_opening(self.image().topic_by_id(key.0)?, key.1).ok()
     }
 
     /// Reopens an offline log, or replaces it with an empty log. Returns false if the repair must wait until another
