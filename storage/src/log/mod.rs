@@ -391,7 +391,7 @@ impl PartitionLog {
     pub(crate) fn update_manifest(&self) {
         let segments = self.segments();
         if segments.len() > 1 {
-            manifest::write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);
+            manifest::write_flushed(&*self.shared.disk, &self.dir, &segments);
         }
     }
 

@@ -1,9 +1,8 @@
 //! The segment manifest: the segments that a partition directory must contain.
 //!
 //! Retention removes the first segments and compaction leaves gaps, so the segment files alone cannot show that one of
-//! them is missing or truncated. The manifest lists only durable data. It is written without an fsync, because a
-//! missing or older manifest only means fewer checks. It is removed durably before the log itself removes or shortens a
-//! segment.
+//! them is missing or truncated. The manifest lists only durable data. It is removed durably before the log itself
+//! removes or shortens a segment.
 
 use std::io::{ErrorKind, Write};
 use std::path::Path;
@@ -140,11 +139,12 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last
     }
 }
 
-/// Like `write`, but flushes the contents, for when segments may have shrunk. After a power loss, some file systems fill
-/// an unflushed file with freed blocks, such as those of the previous manifest, which would then show a truncation.
+/// Like `write`, but durable. Without a manifest, a missing first segment passes for retention, and the other replicas follow
+/// if this one is elected. After a power loss, an unflushed file may also have the blocks of an earlier manifest.
 pub(crate) fn write_flushed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
     let (path, text) = (dir.join(FILE), render(segments, LastSegment::Active));
-    if let Err(error) = replace_without_dir_sync(disk, &path, |out| out.write_all(text.as_bytes())) {
+    let written = replace_without_dir_sync(disk, &path, |out| out.write_all(text.as_bytes()));
+    if let Err(error) = written.and_then(|()| disk.sync_dir(dir)) {
         debug!(path = %path.display(), %error, "cannot write the segment manifest");
     }
 }

@@ -38,6 +38,27 @@ fn clean_shutdown_marker_is_removed_durably_on_open() {
 }
 
 #[test]
+fn missing_first_segment_is_noticed_after_a_power_loss() {
+    for seed in 0..CRASHES {
+        let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
+        let open = || {
+            let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+            let config = LogConfig { segment_bytes: 100, ..test_support::log_fixture::config() };
+            dir.open_log(&partition(0), topic_id(1), config).map(|log| (dir, log))
+        };
+        let (dir, log) = open().unwrap();
+        for _ in 0..2 {
+            log.append_as_leader(plain_batch(1, 7, b"v"), 0, AppendOrigin::Client, 7).unwrap();
+        }
+        log.flush().unwrap();
+        drop((dir, log));
+        disk.restart(&mut rng);
+        disk.remove_file(Path::new(&format!("/data/{}/00000000000000000000.log", partition(0)))).unwrap();
+        assert!(matches!(open(), Err(StorageError::Corrupt { .. })), "seed {seed}: it was taken for retention");
+    }
+}
+
+#[test]
 fn written_checkpoint_survives_power_loss() {
     for seed in 0..CRASHES {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
