@@ -183,7 +183,9 @@ fn append(
             return Err(AppendRejection::Log(AppendError::NotLeader));
         }
     }
-    let appended = partition.write_log(write).map_err(AppendRejection::Log)?;
+    let waits_for_disk = partition.waits_for_disk(condition);
+    let appended = if waits_for_disk { partition.write_awaited(size_bytes, write) } else { partition.write_log(write) };
+    let appended = appended.map_err(AppendRejection::Log)?;
     if !appended.duplicate {
         partition.dir().total_retention.record_append(size_bytes);
         partition.traffic.count(TrafficMetric::BytesIn, size_bytes as u64);
@@ -197,7 +199,9 @@ fn append(
         new_bytes: if appended.duplicate { 0 } else { size_bytes },
         ends_transaction: false,
     };
-    let needs_flush = condition.needs_flush || partition.is_flush_due();
+    // Hidden records need their flush even if the topic's durability has just changed.
+    let is_hidden = waits_for_disk && !partition.is_replicated();
+    let needs_flush = condition.needs_flush || is_hidden || partition.is_flush_due();
     // A duplicate batch may still have to wait, because the original may not be committed yet.
     let receiver = partition.publish_append(&leader_append, AckCondition { needs_flush, ..condition });
     Ok((appended, receiver))
@@ -216,6 +220,10 @@ pub(super) struct LeaderAppend {
 }
 
 impl Partition {
+    fn waits_for_disk(&self, condition: AckCondition) -> bool {
+        condition.needs_flush || condition.acks_all && self.fsync.load(Ordering::Acquire)
+    }
+
     /// Notifies consumers and followers of an append and schedules its flush.
     ///
     /// Returns a receiver if the caller must wait. It resolves once the records meet `condition`.
@@ -234,13 +242,14 @@ impl Partition {
                 CommitWaiter { leader_epoch, end_offset, needs_flush, sender }
             });
             self.on_append(leader_append, waiter);
+        } else if self.high_watermark() < leader_append.end_offset {
+            // The flush that makes the records readable wakes the fetches.
         } else if leader_append.ends_transaction {
             self.fetch_waiters.wake_all();
         } else if leader_append.new_bytes > 0 {
             self.fetch_waiters.add_bytes(leader_append.new_bytes);
         }
-        let waits_for_disk = needs_flush || acks_all && self.fsync.load(Ordering::Acquire);
-        if !waits_for_disk {
+        if !self.waits_for_disk(condition) {
             self.request_background_flush();
             return committed;
         }

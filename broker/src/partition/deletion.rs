@@ -34,8 +34,9 @@ impl Partition {
         if below <= log.log_start_offset() {
             return Ok(());
         }
-        // Until its first role, as during a restore, a log counts all its records as committed.
-        let high_watermark = if self.leader_epoch() < 0 { log.log_end_offset() } else { self.high_watermark() };
+        // A single replica counts all its records as committed. So does a log before its first role, as during a restore.
+        let high_watermark =
+            if self.leader_epoch() < 0 || !self.is_replicated() { log.log_end_offset() } else { self.high_watermark() };
         let (is_leader, is_internal, has_delete_policy) = (self.is_leader(), self.is_internal(), log.config().delete);
         let deletion = match trim {
             Trim::Request => Deletion::Requested { below, high_watermark, is_internal },

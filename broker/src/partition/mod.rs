@@ -109,8 +109,9 @@ pub(crate) struct Partition {
     /// `is_leader` and `is_replicated` mirror `role` for lock-free reads.
     is_leader: AtomicBool,
     is_replicated: AtomicBool,
-    /// The high watermark. Valid only while the partition is replicated; otherwise the log end offset is used.
+    /// The high watermark. Valid only while the partition is replicated; otherwise `hidden_tail` gives it.
     high_watermark: AtomicI64,
+    hidden_tail: flushing::hidden_tail::HiddenTail,
     /// The high watermark that the leader last reported to this follower.
     leader_high_watermark: AtomicI64,
     role: Mutex<Role>,
@@ -157,6 +158,7 @@ impl Partition {
             is_leader: AtomicBool::new(false),
             is_replicated: AtomicBool::new(true),
             high_watermark: AtomicI64::new(log.checkpointed_high_watermark()),
+            hidden_tail: flushing::hidden_tail::HiddenTail::default(),
             leader_high_watermark: AtomicI64::new(0),
             role: Mutex::new(Role::Unassigned),
             locations: LogLocations::new(log, dir),
@@ -244,9 +246,12 @@ impl Partition {
         self.log().log_end_offset()
     }
 
-    /// Consumers read below this offset. With a single replica it is the log end offset.
+    /// Consumers read below this offset. With a single replica it is the log end offset, unless a producer waits for a flush.
     pub(crate) fn high_watermark(&self) -> i64 {
-        if self.is_replicated() { self.high_watermark.load(Ordering::Acquire) } else { self.log().log_end_offset() }
+        if self.is_replicated() {
+            return self.high_watermark.load(Ordering::Acquire);
+        }
+        self.read_log(|log| self.hidden_tail.readable_end(log))
     }
 
     pub(crate) fn fetch_waiters(&self) -> &FetchWaiters {
@@ -330,6 +335,8 @@ impl Partition {
         self.durability_waiters.resolve(durable_offset);
         if self.is_replicated() {
             self.advance_high_watermark();
+        } else {
+            self.reveal_flushed();
         }
     }
 

@@ -102,6 +102,22 @@ async fn acks_all_waits_for_the_flush_and_acks_1_does_not() {
     assert_eq!(fixture.partition.log().flushed_offset(), 2);
 }
 
+#[tokio::test]
+async fn record_is_not_readable_before_the_flush_that_its_producer_awaits() {
+    let (fixture, fetch) = (Fixture::new(0), FetchWaiter::new(1));
+    fixture.disk.set_flush_mode(FlushMode::Block);
+    append(&fixture, record(), false).await;
+    assert_eq!(fixture.partition.high_watermark(), 1, "acks=1 is readable at once");
+    fixture.partition.fetch_waiters().register(&fetch);
+    append(&fixture, record(), true).await;
+    append(&fixture, record(), false).await;
+    fixture.disk.wait_for_blocked_flush();
+    assert_eq!(fixture.partition.high_watermark(), 1);
+    fixture.disk.set_flush_mode(FlushMode::Succeed);
+    timeout(DEADLINE, fetch.wait()).await.expect("the flush wakes the fetch");
+    assert_eq!(fixture.partition.high_watermark(), 3);
+}
+
 /// Blocks a background flush, and checks that the flush for an acks=all append still starts. Otherwise offset commits
 /// would wait for the unflushed data of bulk producers.
 #[tokio::test]

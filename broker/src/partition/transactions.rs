@@ -52,7 +52,8 @@ pub(crate) async fn begin_verifications(
 }
 
 fn write_marker(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32) -> MarkerAppendResult {
-    let appended = partition.write_log(|log| log.append_marker(marker, leader_epoch, wall_ms()))?;
+    // A marker may make any number of earlier bytes readable.
+    let appended = partition.write_awaited(usize::MAX, |log| log.append_marker(marker, leader_epoch, wall_ms()))?;
     let written =
         LeaderAppend { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
     // The coordinator forgets the transaction once its markers are acknowledged, and would not resend a lost one. So

@@ -4,4 +4,5 @@ pub(super) mod checkpoints;
 mod flush_pool;
 mod flush_schedule;
 pub(super) mod flusher;
+pub(super) mod hidden_tail;
 pub(super) mod journal;

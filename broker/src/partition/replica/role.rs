@@ -90,6 +90,7 @@ impl Partition {
         self.change_role(leader_epoch, |_| {
             // With a single replica, every record is committed.
             self.log().set_high_watermark(i64::MAX);
+            self.hidden_tail.reset();
             Role::SoleReplica
         });
         Ok(())

@@ -16,8 +16,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "duplicate-before-the-flush",
         file: "broker/src/partition/append.rs",
-        find: "let waits_for_disk = needs_flush || acks_all && self.fsync.load(Ordering::Acquire);",
-        replace: "let waits_for_disk = leader_append.new_bytes > 0 && (needs_flush || acks_all && self.fsync.load(Ordering::Acquire));",
+        find: "if !self.waits_for_disk(condition) {",
+        replace: "if leader_append.new_bytes == 0 || !self.waits_for_disk(condition) {",
         package: "broker",
         target: "lib",
         test: "partition::tests::duplicate_batch_waits_for_the_originals_flush",
