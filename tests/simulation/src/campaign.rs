@@ -127,7 +127,8 @@ fn work(options: &Options, started: Instant, progress: &Mutex<Progress>) {
 
 /// All simulated processes see the child's environment, so it has only what the run needs.
 fn child(seed: u64) -> Command {
-    let mut command = Command::new(std::env::current_exe().expect("cannot find this program"));
+    // Unlike the program's path, this stays the same program if a build replaces it during a campaign.
+    let mut command = Command::new("/proc/self/exe");
     command.env_clear().envs(std::env::var_os(MUTANT_VARIABLE).map(|name| (MUTANT_VARIABLE, name)));
     command.envs(FakeS3::ENVIRONMENT).stdin(Stdio::null()).args(["--child", "--seed", &seed.to_string()]);
     command

@@ -33,14 +33,17 @@ pub(super) fn run(args: &[String]) -> Result<(), String> {
     while !remaining.is_empty()
         && let Some((seed, reason)) = search.first_failure(&remaining, next_seed..seed_count)?
     {
-        match search.find_culprit(&remaining, seed, reason)? {
+        match search.find_culprit(&remaining, seed)? {
             Some((name, reason)) => {
                 println!("{name:<36} {:>4} seeds  {reason:.160}", seed + 1);
                 remaining.retain(|other| *other != name);
                 // The same seed may catch another mutant.
                 next_seed = seed;
             }
-            None => next_seed = seed + 1,
+            None => {
+                println!("seed {seed} fails, without a mutant or only with several: {reason:.160}");
+                next_seed = seed + 1;
+            }
         }
     }
     remaining.iter().for_each(|name| println!("{name:<36} SURVIVED {seed_count} seeds"));
@@ -78,25 +81,17 @@ struct Search {
 }
 
 impl Search {
-    /// Returns one of `names` with which alone `seed` fails, and why. It has failed for `reason` with all of them.
-    fn find_culprit<'a>(
-        &self,
-        names: &[&'a str],
-        seed: u64,
-        reason: String,
-    ) -> Result<Option<(&'a str, String)>, String> {
-        if let [name] = names {
-            let Some((_, reason)) = self.first_failure(&[], seed..seed + 1)? else { return Ok(Some((name, reason))) };
-            println!("seed {seed} fails without a mutant: {reason}");
-            return Ok(None);
+    /// Returns one of `names` with which alone `seed` fails, and why. It has failed with all of them.
+    fn find_culprit<'a>(&self, names: &[&'a str], seed: u64) -> Result<Option<(&'a str, String)>, String> {
+        let failure =
+            |names: &[&str]| Ok::<_, String>(self.first_failure(names, seed..seed + 1)?.map(|(_, reason)| reason));
+        let mut suspects = names;
+        while suspects.len() > 1 {
+            let (first, second) = suspects.split_at(suspects.len() / 2);
+            suspects = if failure(first)?.is_some() { first } else { second };
         }
-        let (first, second) = names.split_at(names.len() / 2);
-        for half in [first, second] {
-            if let Some((_, reason)) = self.first_failure(half, seed..seed + 1)? {
-                return self.find_culprit(half, seed, reason);
-            }
-        }
-        Ok(None)
+        let Some(reason) = failure(suspects)? else { return Ok(None) };
+        Ok(failure(&[])?.is_none().then_some((suspects[0], reason)))
     }
 
     /// Returns the lowest of `seeds` that fails with these mutants, and why.

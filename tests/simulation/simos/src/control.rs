@@ -12,7 +12,7 @@ use crate::volume::Volume;
 /// The outcome of a run that passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
-    /// The simulated time.
+    /// The simulated time, without what was skipped.
     pub elapsed: Duration,
     /// The number of system calls.
     pub call_count: u64,
@@ -34,8 +34,8 @@ pub fn run(seed: u64, address: Ipv4Addr, prints_trace: bool, test: impl FnOnce(M
     }
     std::panic::set_hook(Box::new(|panic| fail(&panic.to_string())));
     test(Machine(0));
-    let fingerprint = with_kernel(|kernel| kernel.fingerprint);
-    let summary = Summary { elapsed: elapsed(), call_count: call_count(), fingerprint };
+    let (fingerprint, skipped) = with_kernel(|kernel| (kernel.fingerprint, kernel.skipped));
+    let summary = Summary { elapsed: elapsed() - skipped, call_count: call_count(), fingerprint };
     cpu::stop();
     summary
 }
@@ -43,6 +43,14 @@ pub fn run(seed: u64, address: Ipv4Addr, prints_trace: bool, test: impl FnOnce(M
 /// The true time since the start, whatever the machines' clocks say.
 pub fn elapsed() -> Duration {
     Duration::from_nanos(with_kernel(|kernel| kernel.now))
+}
+
+/// Lets `time` pass at once, as if every machine were suspended.
+pub fn skip_time(time: Duration) {
+    with_kernel(|kernel| {
+        kernel.now += time.as_nanos() as Time;
+        kernel.skipped += time;
+    });
 }
 
 /// The number of system calls so far.

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::io::Write;
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use fastrand::Rng;
 
@@ -27,6 +28,8 @@ pub(crate) const ABORT_CODE: i32 = 134;
 
 pub(crate) struct Kernel {
     pub(crate) now: Time,
+    /// The part of `now` that passed at once.
+    pub(crate) skipped: Duration,
     pub(crate) random: Rng,
     pub(crate) machines: Vec<MachineState>,
     pub(crate) processes: Vec<ProcessState>,
@@ -138,6 +141,7 @@ impl Kernel {
         let mut random = Rng::with_seed(seed);
         let mut kernel = Kernel {
             now: 0,
+            skipped: Duration::ZERO,
             network: Network::new(&mut random),
             random,
             machines: Vec::new(),

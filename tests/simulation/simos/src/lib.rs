@@ -21,7 +21,7 @@ mod syscalls;
 mod threads;
 mod volume;
 
-pub use control::{Machine, Process, Summary, call_count, elapsed, fail, forbid_output, run};
+pub use control::{Machine, Process, Summary, call_count, elapsed, fail, forbid_output, run, skip_time};
 pub use cpu::check_support;
 pub use kernel::{Exit, Trigger};
 pub use network::Link;

@@ -1,13 +1,19 @@
-//! The faults that destroy data on a disk. They strike one node in each round, and old records on a second one.
+//! The faults that destroy data on a disk. They strike one node in each round, and old records on a second one. Where there
+//! are no replicas, they strike only indexes.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use simos::Exit;
+
 use super::node::{Hold, Node, descendants};
+use super::plan::PLAIN;
 use super::world::World;
 
+/// Restored nodes have the higher numbers.
+const LAST_CLONE: u8 = 90;
 const BLOCK_BYTES: u64 = 4096;
 /// The base offset, the length and the leader epoch, which no checksum covers.
 const UNCHECKED_BATCH_BYTES: u64 = 16;
@@ -26,43 +32,75 @@ pub(super) enum Damage {
     EmptyDisk,
 }
 
-impl Damage {
-    pub(super) fn needs_earlier_copy(self) -> bool {
-        matches!(self, Damage::OldFile | Damage::OldCopy)
+/// Damage that is about to strike.
+pub(super) struct Pending {
+    damage: Damage,
+    /// What an earlier copy will replace, and that copy.
+    targets: Vec<PathBuf>,
+    copy: Vec<(PathBuf, Option<Vec<u8>>)>,
+}
+
+impl Pending {
+    /// Takes the copy that some kinds need, and lets it become outdated.
+    pub(super) async fn prepare(world: &World, node: &Node, damage: Damage) -> Pending {
+        let mut pending = Pending { damage, targets: Vec::new(), copy: Vec::new() };
+        if matches!(damage, Damage::OldFile | Damage::OldCopy) {
+            pending.targets = pick_targets(world, node, damage);
+            pending.copy = node.machine.tamper(|| pending.targets.iter().flat_map(|target| read_all(target)).collect());
+            world.pause(20_000).await;
+        }
+        pending
+    }
+
+    pub(super) async fn inflict(self, world: &World, node: &Node) {
+        let Pending { damage, mut targets, copy } = self;
+        let is_replaced = matches!(damage, Damage::OldFile | Damage::OldCopy);
+        let hold = interrupt(world, node, !is_replaced && damage != Damage::EmptyDisk).await;
+        // Only a checkpoint shows that whole batches are missing, and a crash may come before it (docs/repair.md).
+        let has_records = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "log") || path.is_dir();
+        if damage == Damage::OldFile
+            && node.process().exit() != Some(Exit::Code(0))
+            && node.machine.tamper(|| targets.iter().any(has_records))
+        {
+            return;
+        }
+        if !is_replaced {
+            targets = pick_targets(world, node, damage);
+        }
+        let results: Vec<_> = node.machine.tamper(|| match damage {
+            Damage::FlippedBit | Damage::ZeroedBlocks | Damage::CutFile => {
+                targets.iter().map(|path| alter(world, path, damage, u64::MAX)).collect()
+            }
+            _ => vec![replace(&targets, &copy)],
+        });
+        eprintln!("FAULT {damage:?} of node {} at {targets:?}, running: {}: {results:?}", node.id, hold.is_none());
     }
 }
 
-pub(super) async fn inflict(world: &World, node: &Node, damage: Damage) {
+/// Runs a copy of a node's directories on another machine, on which an operator takes it for a test cluster.
+pub(super) async fn run_clone(world: &World, node: &Node) {
+    let number = world.next_clone.replace(world.next_clone.get().saturating_add(3));
+    if number > LAST_CLONE || !world.has_replicas() || node.id > world.plan.node_count {
+        return;
+    }
     let dirs: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
-    let choose = || match damage {
-        Damage::OldCopy | Damage::EmptyDisk if world.one_in(2) => dirs.clone(),
-        Damage::OldCopy | Damage::EmptyDisk => world.pick(&dirs).into_iter().collect(),
-        _ => pick_path(world, node, matches!(damage, Damage::MissingFile | Damage::OldFile)).into_iter().collect(),
-    };
-    let (mut targets, mut copy) = (Vec::new(), Vec::new());
-    if damage.needs_earlier_copy() {
-        targets = choose();
-        copy = node.machine.tamper(|| targets.iter().flat_map(|target| read_all(target)).collect());
-        world.pause(20_000).await;
-    }
-    let may_be_live = !damage.needs_earlier_copy() && damage != Damage::EmptyDisk;
-    let hold = interrupt(world, node, may_be_live).await;
-    if targets.is_empty() {
-        targets = choose();
-    }
-    let result = node.machine.tamper(|| match (damage, targets.first()) {
-        (Damage::FlippedBit | Damage::ZeroedBlocks | Damage::CutFile, Some(path)) => {
-            alter(world, path, damage, u64::MAX)
-        }
-        _ => replace(&targets, &copy),
-    });
-    eprintln!("FAULT {damage:?} of node {} at {targets:?}, running: {}: {result:?}", node.id, hold.is_none());
+    let copy: Vec<_> = node.machine.tamper(|| dirs.iter().flat_map(|dir| read_all(dir)).collect());
+    world.pause(10_000).await;
+    let (host, count) = (world.plan.host(number), if world.one_in(2) { 1 } else { 3 });
+    let voters: Vec<_> = (0..count).map(|n| format!("{}@{}:9093", node.id + n, world.plan.host(number + n))).collect();
+    let arguments = format!("--set node.id={} --set controller.quorum.voters={}", node.id, voters.join(","));
+    eprintln!("FAULT Clone of node {} as node-{number}: {arguments}", node.id);
+    let clone = world.start_node(number, || replace(&dirs, &copy).map(drop), &arguments);
+    world.pause(20_000).await;
+    world.during_round(world.command_on(world.machine, &format!("topic delete {PLAIN} -b {host}:9092"))).await;
+    clone.retire();
 }
 
 /// Flips a bit on a second node, in records that a third one has too.
 pub(super) async fn rot_settled_records(world: &World) {
     let (id, segments) = world.settled_segments.borrow().clone();
     let (Some(node), Some((path, length))) = (world.node(id), world.pick(&segments)) else { return };
+    world.has_rotted.set(true);
     let hold = interrupt(world, &node, true).await;
     let result = node.machine.tamper(|| alter(world, &path, Damage::FlippedBit, length));
     eprintln!("FAULT BitRot of node {id} at {path:?}, running: {}: {result:?}", hold.is_none());
@@ -80,22 +118,40 @@ async fn interrupt<'node>(world: &World, node: &'node Node, may_be_live: bool) -
     }
 }
 
-/// Each kind of file is equally likely, except that half of the choices are segments, and most of those active ones.
-fn pick_path(world: &World, node: &Node, may_be_dir: bool) -> Option<PathBuf> {
+fn pick_targets(world: &World, node: &Node, damage: Damage) -> Vec<PathBuf> {
+    let dirs: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
+    match damage {
+        Damage::OldCopy | Damage::EmptyDisk if !world.has_replicas() => Vec::new(),
+        Damage::OldCopy | Damage::EmptyDisk if world.one_in(3) => dirs,
+        Damage::OldCopy | Damage::EmptyDisk => world.pick(&dirs).into_iter().collect(),
+        _ => pick_paths(world, node, matches!(damage, Damage::MissingFile | Damage::OldFile)),
+    }
+}
+
+/// Picks a kind of file, and then one such file in one directory or in each. Partitions recover independently, so each is a
+/// trial of its own.
+fn pick_paths(world: &World, node: &Node, may_be_dir: bool) -> Vec<PathBuf> {
     let mut paths = node.paths(&world.plan);
     node.machine.tamper(|| {
         paths.retain(|path| may_be_dir || path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0))
     });
-    let kind = |path: &PathBuf| path.extension().or(path.file_name()).map(|name| name.to_string_lossy().into_owned());
-    let mut kinds: Vec<_> = paths.iter().filter_map(kind).collect();
+    let kind = |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().replace(char::is_numeric, "");
+    let mut kinds: Vec<_> = paths.iter().map(kind).collect();
     kinds.sort();
     kinds.dedup();
-    let chosen = if world.one_in(2) { "log".to_owned() } else { world.pick(&kinds)? };
-    paths.retain(|path| kind(path).as_ref() == Some(&chosen));
-    let sibling = world.pick(&paths)?;
-    paths.retain(|path| path.parent() == sibling.parent());
+    kinds.retain(|kind| world.has_replicas() || kind.ends_with("index"));
+    // The files from which records are read or recovered get most of the damage.
+    if let Some(suffix) = world.pick(&[".log", ".log", "index", "journal", "", ""])
+        && kinds.iter().any(|kind| kind.ends_with(suffix))
+    {
+        kinds.retain(|kind| kind.ends_with(suffix));
+    }
+    let chosen = world.pick(&kinds);
+    paths.retain(|path| Some(kind(path)) == chosen);
     paths.sort();
-    if world.one_in(3) { Some(sibling) } else { paths.pop() }
+    let one_of = |siblings: &[PathBuf]| if world.one_in(3) { world.pick(siblings) } else { siblings.last().cloned() };
+    let each: Vec<_> = paths.chunk_by(|first, second| first.parent() == second.parent()).filter_map(one_of).collect();
+    if world.one_in(4) { world.pick(&each).into_iter().collect() } else { each }
 }
 
 /// Empties all volumes of a stopped node.
@@ -118,17 +174,19 @@ fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Re
         return Ok("nothing to change".to_owned());
     }
     let starts = batch_starts(&bytes[..length as usize]);
-    let position = match (world.number(0..4), world.pick(&starts)) {
-        (0, Some(start)) => (start + world.number(0..UNCHECKED_BATCH_BYTES)).min(length - 1),
+    let position = match (world.number(0..5), world.pick(&starts)) {
+        (0 | 4, Some(start)) => (start + world.number(0..UNCHECKED_BATCH_BYTES)).min(length - 1),
         (1, _) => length - 1 - world.magnitude(length),
         (2, _) => world.magnitude(length),
         _ => world.number(0..length),
     };
     let detail = match damage {
-        Damage::CutFile => file.set_len(position).map(|()| String::new())?,
+        // A cut between two batches would be an undetectable rollback.
+        Damage::CutFile => file.set_len(position + u64::from(starts.contains(&position))).map(|()| String::new())?,
         Damage::ZeroedBlocks => {
             let first = position - position % BLOCK_BYTES;
-            let count = ((1 + world.magnitude(256)) * BLOCK_BYTES).min(length - first);
+            let blocks = if world.one_in(3) { length } else { 1 + world.magnitude(256) };
+            let count = (blocks * BLOCK_BYTES).min(length - first);
             file.write_all_at(&vec![0; count as usize], first).map(|()| format!("{count} bytes around "))?
         }
         _ => {

@@ -1,56 +1,147 @@
-//! Restores restore points into new clusters, with power cuts in between, and checks what those have.
+//! Restores topics into the cluster, and restore points into new clusters with power cuts in between. Checks what they have.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
-use client::{ClientError, Cluster};
+use client::{ClientError, Cluster, StartOffset, TopicPartition, list_offsets};
+use protocol::ErrorCode;
 use simos::Trigger;
 use tokio::time::sleep;
 
 use super::clients::{commits, reader};
+use super::disasters::OUTAGE_TIME;
 use super::ledger::Read;
+use super::node::Node;
 use super::operator::{insist, note_restore_point};
 use super::recovery::persist;
 use super::world::{World, ensure};
 
 const FIRST_NODE_ID: u8 = 100;
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
+/// Longer than the interval of retention checks.
+const EXPIRY_TIME: Duration = Duration::from_secs(12);
+
+pub(super) async fn restore_topic(world: &World, topic: &str) -> Option<()> {
+    let (point, requested_at) = world.pick(&world.restore_points.borrow())?;
+    let copy = format!("copy-{}.{topic}", simos::elapsed().as_millis());
+    world.restored_topics.borrow_mut().push((copy.clone(), requested_at));
+    world.command(&format!("backup restore-topic {topic} --at {point} --as {copy}")).await.ok().map(drop)
+}
+
+/// Checks and deletes the copies that `restore_topic` has made.
+pub(super) async fn check_restored_topics(world: &World) {
+    for (copy, requested_at) in world.restored_topics.take() {
+        persist(world, "reading a restored topic", async || {
+            let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
+            // The command may have failed.
+            if partition_count(&cluster, &copy).await? > 0 {
+                let reads = read_topic(world, &cluster, &copy).await?;
+                ensure(world.ledger().check_restore(&reads, requested_at, simos::elapsed()));
+            }
+            Ok(())
+        })
+        .await;
+        insist(world, &format!("topic delete {copy} --if-exists"), BACKUP_TIMEOUT).await;
+    }
+}
 
 pub(super) async fn restore_points(world: &World) {
     let Some(url) = world.bucket_url() else { return };
     let requested_at = simos::elapsed();
     note_restore_point(world, &insist(world, "backup now", BACKUP_TIMEOUT).await, requested_at);
+    let (newest, _) = world.restore_points.borrow_mut().pop().expect("it was just noted");
+    let start_offsets = async |bootstrap: &str| {
+        let (cluster, partitions) = (Cluster::connect(bootstrap, "test").await?, world.ledger().all_partitions());
+        list_offsets(&cluster, &partitions, StartOffset::Earliest).await
+    };
+    let starts = persist(world, "listing offsets", async || start_offsets(&world.bootstrap()).await).await;
     insist(world, "backup verify", Duration::ZERO).await;
     world.nodes().iter().for_each(|node| node.retire());
-    for (id, (name, requested_at)) in (FIRST_NODE_ID..).zip(world.restore_points.take()) {
-        eprintln!("node {id} restores {name}");
-        let node = world.start_node(id, &format!("--set ottla.restore.bucket={url} --set ottla.restore={name}"));
-        for _ in 0..world.number(0..3) {
-            let process = node.process();
-            process.pause_after(Trigger::DiskWrite, 1 + world.magnitude(400) as u32);
-            sleep(Duration::from_secs(1)).await;
-            eprintln!("FAULT PowerCut of node {id}");
-            node.machine.cut_power();
-            sleep(Duration::from_millis(250)).await;
+    let points = pick_earlier_points(world, &url).await;
+    if world.one_in(2) {
+        simos::skip_time(OUTAGE_TIME);
+    }
+    for (id, (name, requested_at)) in (FIRST_NODE_ID + 1..).zip(points) {
+        restore(world, id, &url, &name, requested_at).await.retire();
+    }
+    restore(world, FIRST_NODE_ID, &url, &newest, requested_at).await;
+    sleep(EXPIRY_TIME).await;
+    let bootstrap = format!("{}:9092", world.plan.host(FIRST_NODE_ID));
+    for (partition, start) in persist(world, "listing offsets", async || start_offsets(&bootstrap).await).await {
+        if start > starts[&partition] {
+            simos::fail(&format!("the restored {partition} starts at {start}, and started at {}", starts[&partition]));
         }
-        persist(world, "restoring", async || {
-            if node.failures.get() > 0 {
-                simos::fail(&format!("{name} cannot be restored: {}", node.last_lines(1)));
-            }
-            check(world, &Cluster::connect(&format!("{}:9092", world.plan.host(id)), "test").await?, requested_at).await
-        })
-        .await;
-        node.retire();
     }
 }
 
+/// The oldest restore point, which a sweep is most likely to have harmed, any other, and one that the operator has created.
+async fn pick_earlier_points(world: &World, url: &str) -> Vec<(String, Duration)> {
+    if world.has_lost_objects.get() {
+        return Vec::new();
+    }
+    let listing = insist(world, &format!("backup list --points --bucket {url}"), Duration::ZERO).await;
+    let complete = listing.lines().filter(|line| line.ends_with("complete"));
+    let listed: Vec<_> = complete.filter_map(|line| line.split(' ').next()).collect();
+    let (kept, expired): (Vec<_>, Vec<_>) =
+        world.restore_points.take().into_iter().partition(|(name, _)| listed.contains(&name.as_str()));
+    if let Some((name, _)) = expired.first().filter(|_| !world.plan.expires_points) {
+        simos::fail(&format!("the restore point {name} has expired early: {listing}"));
+    }
+    let automatic = listed.first().copied().into_iter().chain(world.pick(&listed));
+    automatic.map(|name| (name.to_owned(), Duration::ZERO)).chain(world.pick(&kept)).collect()
+}
+
+async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Duration) -> Rc<Node> {
+    eprintln!("node {id} restores {name}");
+    let node = world.start_node(id, || Ok(()), &format!("--set ottla.restore.bucket={url} --set ottla.restore={name}"));
+    for _ in 0..world.number(0..3) {
+        node.process().pause_after(Trigger::DiskWrite, 1 + world.magnitude(400) as u32);
+        sleep(Duration::from_secs(1)).await;
+        eprintln!("FAULT PowerCut of node {id}");
+        node.machine.cut_power();
+        sleep(Duration::from_millis(250)).await;
+    }
+    persist(world, "restoring", async || {
+        if node.failures.get() > 0 {
+            simos::fail(&format!("{name} cannot be restored: {}", node.last_lines(1)));
+        }
+        check(world, &Cluster::connect(&format!("{}:9092", world.plan.host(id)), "test").await?, requested_at).await
+    })
+    .await;
+    node
+}
+
+async fn partition_count(cluster: &Cluster, topic: &str) -> Result<i32, ClientError> {
+    match cluster.topic(topic).await {
+        Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(0),
+        found => found.map(|topic| topic.partition_count()),
+    }
+}
+
+/// Reads a restored topic, by the partitions of its original. Some or all of those may have been created later.
+async fn read_topic(
+    world: &World,
+    cluster: &Cluster,
+    topic: &str,
+) -> Result<BTreeMap<TopicPartition, Read>, ClientError> {
+    let (count, mut reads) = (partition_count(cluster, topic).await?, BTreeMap::new());
+    let originals = world.ledger().partitions(reader::original_topic(topic));
+    for original in originals {
+        let partition = TopicPartition::new(topic, original.partition);
+        let exists = partition.partition < count;
+        reads.insert(
+            original,
+            if exists { reader::read_leader(world, cluster, &partition).await? } else { Read::default() },
+        );
+    }
+    Ok(reads)
+}
+
 async fn check(world: &World, cluster: &Cluster, requested_at: Duration) -> Result<(), ClientError> {
-    let (partitions, mut reads) = (world.ledger().all_partitions(), BTreeMap::new());
-    for partition in partitions {
-        // The partition may have been added later.
-        let exists = partition.partition < cluster.topic(&partition.topic).await?.partition_count();
-        let read = if exists { reader::read_leader(world, cluster, &partition).await? } else { Read::default() };
-        reads.insert(partition, read);
+    let mut reads = BTreeMap::new();
+    for topic in &world.plan.topics {
+        reads.extend(read_topic(world, cluster, topic).await?);
     }
     let (offset, end_offset) = (commits::fetch(cluster).await?, reads[&commits::partition()].offsets.end);
     let mut ledger = world.ledger();

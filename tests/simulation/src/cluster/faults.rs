@@ -8,9 +8,8 @@ use test_support::fake_s3::Mode;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::damage::{self, Damage};
+use super::damage::{self, Damage, Pending};
 use super::node::Node;
-use super::operator::Action;
 use super::plan::TIERED;
 use super::world::World;
 
@@ -47,6 +46,9 @@ pub(super) enum Fault {
     LostObject,
     Damage(Damage),
     BitRot,
+    Clone,
+    /// No producer sends anything, so no new record sets a replica right.
+    Idle,
 }
 
 impl Fault {
@@ -78,6 +80,8 @@ impl Fault {
         Fault::Damage(Damage::OldCopy),
         Fault::Damage(Damage::EmptyDisk),
         Fault::BitRot,
+        Fault::Clone,
+        Fault::Idle,
     ];
 }
 
@@ -128,7 +132,9 @@ impl Strike<'_> {
                 self.disturb_disk().await;
             }
             Fault::ClockJump => {
-                let offset_ms = world.magnitude(400 * DAY_MS) as i64 * if world.one_in(3) { -1 } else { 1 };
+                let distance_ms =
+                    if world.one_in(2) { world.magnitude(400 * DAY_MS) } else { world.number(0..30 * DAY_MS) };
+                let offset_ms = distance_ms as i64 * if world.one_in(3) { -1 } else { 1 };
                 node.machine.set_clock_offset(offset_ms);
                 self.announce(&format!("by {offset_ms} ms"));
                 if world.one_in(2) {
@@ -148,8 +154,12 @@ impl Strike<'_> {
             }
             Fault::AddressSwap => self.swap_addresses().await,
             Fault::BitRot => damage::rot_settled_records(world).await,
+            Fault::Clone => damage::run_clone(world, node).await,
+            Fault::Idle => {
+                world.idle_until.set(simos::elapsed() + Duration::from_millis(world.number(0..DURATION_MAX_MS)))
+            }
             Fault::BucketOutage | Fault::LostObject => self.disturb_bucket().await,
-            Fault::Damage(damage) => damage::inflict(world, node, damage).await,
+            Fault::Damage(damage) => Pending::prepare(world, node, damage).await.inflict(world, node).await,
         }
     }
 
@@ -159,8 +169,11 @@ impl Strike<'_> {
 
     /// Announces the fault, and waits until it is over.
     async fn last(&self, detail: &str) {
-        let duration_ms =
-            if self.world.one_in(2) { self.world.magnitude(DURATION_MAX_MS) } else { self.world.number(0..10_000) };
+        let duration_ms = match self.world.number(0..4) {
+            0 => self.world.magnitude(DURATION_MAX_MS),
+            1 => self.world.number(0..DURATION_MAX_MS),
+            _ => self.world.number(0..10_000),
+        };
         self.announce(&format!("for {duration_ms} ms {detail}"));
         self.world.during_round(sleep(Duration::from_millis(duration_ms))).await;
     }
@@ -183,26 +196,30 @@ impl Strike<'_> {
     /// Only after this is a replica elected by its log, so the round's damage often strikes meanwhile.
     async fn crash_all(&self) {
         let world = self.world;
+        let as_damage = |fault: &Fault| if let Fault::Damage(kind) = fault { Some(*kind) } else { None };
+        let kinds: Vec<_> = world.plan.faults.iter().filter_map(as_damage).collect();
+        let damage = match (world.pick(&kinds), world.node(world.victim.get())) {
+            (Some(kind), Some(victim)) => Some((Pending::prepare(world, &victim, kind).await, victim)),
+            _ => None,
+        };
         if world.one_in(2) {
             self.await_busy_moment().await;
         }
         let nodes = world.nodes();
         // The first node may lag behind the others.
-        let mut holds = vec![self.node.crash(self.fault == Fault::Blackout)];
-        world.pause(if world.one_in(2) { 1 } else { 8_000 }).await;
-        holds.extend(nodes.iter().map(|node| node.crash(self.fault == Fault::Blackout)));
+        let lagging = self.node.crash(self.fault == Fault::Blackout);
+        world.pause(if world.one_in(3) { 1 } else { 8_000 }).await;
+        let mut holds: Vec<_> = nodes.iter().map(|node| (node.id, node.crash(self.fault == Fault::Blackout))).collect();
+        drop(lagging);
         self.announce("and all others");
-        let kinds = world
-            .plan
-            .faults
-            .iter()
-            .filter_map(|fault| if let Fault::Damage(kind) = fault { Some(*kind) } else { None });
-        let kinds: Vec<_> = kinds.filter(|kind| !kind.needs_earlier_copy()).collect();
-        if let (Some(kind), Some(victim)) = (world.pick(&kinds), world.node(world.victim.get())) {
-            damage::inflict(world, &victim, kind).await;
+        if let Some((damage, victim)) = damage {
+            damage.inflict(world, &victim).await;
         }
-        while !holds.is_empty() {
-            holds.swap_remove(world.number(0..holds.len() as u64) as usize);
+        // Often the nodes that lack records return first.
+        let lacks_records = |id: u8| id == self.node.id || id == world.victim.get();
+        let is_adverse = world.one_in(2);
+        holds.sort_by_cached_key(|(id, _)| (is_adverse && lacks_records(*id), world.number(0..100)));
+        while holds.pop().is_some() {
             world.pause(if holds.len() == 1 { 20_000 } else { 1_000 }).await;
         }
     }
@@ -270,6 +287,8 @@ impl Strike<'_> {
                 machine.fail_next_sync(dir, false);
                 drop(node.stop().await);
             }
+            // A node without any of its disks cannot tell that it is not new.
+            _ if !world.has_replicas() && (world.plan.log_dirs.len() == 1 || node.is_damaged.get()) => {}
             _ => {
                 self.announce(dir);
                 node.is_damaged.set(true);
@@ -294,13 +313,8 @@ impl Strike<'_> {
             bucket.set_mode(Mode::Healthy);
             return;
         }
-        // A replica that is added starts at the end of tiered storage.
-        let plan = &world.plan;
-        let has_local_copies = !plan.evicts_early && plan.node_count <= 3 && !plan.actions.contains(&Action::Join);
         let mut keys = bucket.keys();
-        if plan.topics.contains(&TIERED) {
-            keys.retain(|key| has_local_copies && !world.irreplaceable_objects.borrow().contains(key));
-        }
+        keys.retain(|key| !world.plan.topics.contains(&TIERED) || !world.irreplaceable_objects.borrow().contains(key));
         if let Some(key) = world.pick(&keys) {
             self.announce(&key);
             bucket.remove(&key);

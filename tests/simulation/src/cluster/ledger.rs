@@ -63,11 +63,14 @@ pub(super) struct Ledger {
     offsets: BTreeMap<RecordId, (i64, Duration)>,
     logs: BTreeMap<TopicPartition, Log>,
     transactions: Vec<Transaction>,
+    /// The offsets that one group has committed for one partition.
     pub(super) commits: Commits,
+    /// The values of one setting of one topic.
+    pub(super) settings: Commits,
     pub(super) queue: Queue,
 }
 
-/// The offsets that one group has committed for one partition.
+/// The writes of one value.
 #[derive(Default)]
 pub(super) struct Commits {
     pub(super) acknowledged: Vec<(i64, Duration)>,
@@ -87,8 +90,8 @@ pub(super) struct Queue {
 
 impl Ledger {
     pub(super) fn new(policy: fn(&str) -> Policy) -> Ledger {
-        let (sent, offsets, logs, transactions, commits, queue) = Default::default();
-        Ledger { policy, sent, offsets, logs, transactions, commits, queue }
+        let (sent, offsets, logs, transactions, commits, settings, queue) = Default::default();
+        Ledger { policy, sent, offsets, logs, transactions, commits, settings, queue }
     }
 
     pub(super) fn add_partitions(&mut self, topic: &str, count: i32) {
@@ -110,6 +113,10 @@ impl Ledger {
     /// The offset after the last committed record.
     pub(super) fn end_offset(&self, partition: &TopicPartition) -> i64 {
         self.logs[partition].committed.last_key_value().map_or(0, |(offset, _)| offset + 1)
+    }
+
+    pub(super) fn undeleted_offsets(&self, partition: &TopicPartition) -> Range<i64> {
+        self.logs[partition].deleted_below..self.end_offset(partition)
     }
 
     pub(super) fn committed(&self, topic: &str) -> Vec<RecordId> {
@@ -303,11 +310,11 @@ impl Ledger {
 }
 
 impl Commits {
-    /// Checks an offset that was fetched after all acknowledged commits. A group without one has -1.
+    /// Checks a value that was fetched after all acknowledged writes. It is -1 before the first.
     pub(super) fn check(&self, fetched: i64) -> Checked {
         let last = self.acknowledged.last().map_or(-1, |(offset, _)| *offset);
         let is_valid = fetched == last || self.in_doubt.contains(&fetched);
-        is_valid.then_some(()).ok_or_else(|| format!("the group committed offset {last}, and now has {fetched}"))
+        is_valid.then_some(()).ok_or_else(|| format!("the last committed value was {last}, and it is now {fetched}"))
     }
 }
 

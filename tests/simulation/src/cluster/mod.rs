@@ -2,11 +2,13 @@
 //!
 //! 1. Clients work (`clients/`) while faults strike (`faults.rs`, `damage.rs`) and the operator acts (`operator.rs`).
 //! 2. The faults stop, and the cluster must heal. Once `ottla doctor` is content, all data must be there (`recovery.rs`).
+//!    The same holds after each of `disasters.rs`, which may follow.
 //!
 //! Finally, restore points are restored into new clusters (`drill.rs`). `ledger.rs` knows what each read must return.
 
 mod clients;
 mod damage;
+mod disasters;
 mod drill;
 mod faults;
 mod ledger;
@@ -14,6 +16,7 @@ mod node;
 mod operator;
 mod plan;
 mod recovery;
+mod upgrade;
 mod world;
 
 use std::process::ExitCode;
@@ -30,14 +33,23 @@ use world::{TEST_ADDRESS, World};
 const PROCESSOR_LIMIT_S: u64 = 900;
 /// Several times what the busiest healthy run makes.
 const CALLS_PER_SECOND_MAX: u64 = 40_000;
+/// A broker that limits its log this often in one window has a loop, because the clients are too slow to cause that.
+const LOG_FLOODS_MAX: usize = 20;
 
 pub(crate) fn run(options: &Options) -> ExitCode {
     let seed = options.seeds.start;
     let _ = setrlimit(Resource::Cpu, Rlimit { current: Some(PROCESSOR_LIMIT_S), maximum: Some(PROCESSOR_LIMIT_S) });
+    let samples = upgrade::Sample::read_all().expect("cannot read the samples of earlier releases");
     let summary = simos::run(seed, TEST_ADDRESS, options.log_level.is_some(), |machine| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime");
-        let world = Rc::new(World::new(seed, machine, options.log_level.as_deref().unwrap_or("info")));
-        LocalSet::new().block_on(&runtime, scenario(&world));
+        let world = Rc::new(World::new(seed, machine, samples, options.log_level.as_deref().unwrap_or("info")));
+        LocalSet::new().block_on(&runtime, async {
+            tokio::select! {
+                biased;
+                () = scenario(&world) => {}
+                () = world.is_unrecoverable.notified() => {}
+            }
+        });
     });
     let used = clock_gettime(ClockId::ProcessCPUTime);
     let (simulated_s, processor_s) = (summary.elapsed.as_secs(), used.tv_sec as f64 + used.tv_nsec as f64 / 1e9);
@@ -50,10 +62,11 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 
 async fn scenario(world: &Rc<World>) {
     eprintln!("{:?}", world.plan);
+    world.sample.iter().for_each(|sample| eprintln!("the nodes start on {}", sample.name));
     // The end of the message about a violated invariant or a refused deletion.
     simos::forbid_output("report it as a bug");
     (1..=world.plan.node_count).for_each(|id| world.add_member(id, false));
-    tokio::task::spawn_local(watch_for_busy_loops());
+    tokio::task::spawn_local(watch_for_busy_loops(Rc::clone(world)));
     operator::create_topics(world).await;
     for round in 1..=world.plan.round_count {
         let mut tasks = JoinSet::new();
@@ -65,19 +78,30 @@ async fn scenario(world: &Rc<World>) {
         world.end_round();
         tasks.join_all().await;
         recovery::heal_and_check(world).await;
+        if disasters::strike(world).await {
+            recovery::heal_and_check(world).await;
+        }
     }
     drill::restore_points(world).await;
     eprintln!("{}", world.ledger().summary());
 }
 
-async fn watch_for_busy_loops() {
+async fn watch_for_busy_loops(world: Rc<World>) {
     const WINDOW_S: u64 = 5;
     loop {
+        let processes: Vec<_> =
+            world.nodes().iter().map(|node| (node.process(), node.process().output().len())).collect();
         let before = simos::call_count();
         tokio::time::sleep(std::time::Duration::from_secs(WINDOW_S)).await;
         let calls_per_second = (simos::call_count() - before) / WINDOW_S;
         if calls_per_second > CALLS_PER_SECOND_MAX {
             simos::fail(&format!("something retries without a pause: {calls_per_second} system calls a second"));
+        }
+        for (process, seen_bytes) in processes {
+            let output = process.output();
+            if let Some(line) = output[seen_bytes..].split("log lines like the next one\n").nth(LOG_FLOODS_MAX) {
+                simos::fail(&format!("something retries without a pause: {}", line.lines().next().unwrap_or_default()));
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::rc::Rc;
@@ -47,9 +48,11 @@ impl Drop for Hold<'_> {
 }
 
 impl Node {
-    pub(super) fn start(id: u8, plan: &Plan, arguments: &str) -> Rc<Node> {
+    /// `prepare` may write to the volumes before the broker starts.
+    pub(super) fn start(id: u8, plan: &Plan, prepare: impl FnOnce() -> io::Result<()>, arguments: &str) -> Rc<Node> {
         let machine = Machine::new(first_address(id), plan.processors);
         plan.log_dirs.iter().for_each(|dir| machine.add_volume(dir, VOLUME_BYTES));
+        machine.tamper(prepare).expect("cannot prepare a volume");
         let (host, dirs) = (plan.host(id), plan.log_dirs.join(","));
         machine.publish(&host);
         let listeners =

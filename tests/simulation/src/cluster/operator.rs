@@ -9,11 +9,15 @@ use protocol::messages::alter_replica_log_dirs::{
 };
 
 use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue};
+use super::drill;
 use super::plan::{EXPIRING, PLAIN, QUEUE, TIERED};
 use super::world::{World, ensure};
 
 const NODE_COUNT_MAX: u8 = 6;
 const PARTITION_COUNT_MAX: i32 = 5;
+/// A setting whose changes the ledger follows. These values have no effect.
+const TRACKED_SETTING: &str = "max.message.bytes";
+const TRACKED_VALUE_MIN: i64 = 10_000_000;
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,9 +33,12 @@ pub(super) enum Action {
     Join,
     Remove,
     BackUp,
+    RestoreTopic,
+    FinalizeUpgrade,
 }
 
 impl Action {
+    /// Those that a seed may leave out.
     pub(super) const ALL: &[Action] = &[
         Action::AddPartitions,
         Action::ChangeSetting,
@@ -43,7 +50,7 @@ impl Action {
         Action::ElectLeaders,
         Action::Join,
         Action::Remove,
-        Action::BackUp,
+        Action::RestoreTopic,
     ];
 }
 
@@ -69,6 +76,14 @@ pub(super) async fn create_topics(world: &World) {
     if world.plan.topics.contains(&QUEUE) {
         ensure(queue::subscribe(world).await.map_err(|error| format!("the share group cannot subscribe: {error}")));
     }
+}
+
+/// Checks that the metadata has lost no acknowledged change.
+pub(super) async fn check_setting(world: &World) {
+    let output = insist(world, &format!("config show --topic {PLAIN}"), SETUP_TIMEOUT).await;
+    let line = output.lines().find(|line| line.starts_with(TRACKED_SETTING)).unwrap_or_default();
+    let value = line.split_whitespace().filter_map(|word| word.parse().ok()).find(|value| *value >= TRACKED_VALUE_MIN);
+    ensure(world.ledger().settings.check(value.unwrap_or(-1)).map_err(|error| format!("{TRACKED_SETTING}: {error}")));
 }
 
 /// Repeats a command until it succeeds.
@@ -112,8 +127,15 @@ async fn perform(world: &World, action: Action) -> Option<()> {
                 "index.interval.bytes=64",
             ];
             run(format!("config set --topic {topic} {}", world.pick(&settings)?)).await?;
+            let value = TRACKED_VALUE_MIN + simos::elapsed().as_millis() as i64;
+            world.ledger().settings.in_doubt.insert(value);
+            run(format!("config set --topic {PLAIN} {TRACKED_SETTING}={value}")).await?;
+            let settings = &mut world.ledger().settings;
+            settings.in_doubt.remove(&value);
+            settings.acknowledged.push((value, simos::elapsed()));
         }
-        Action::DeleteRecords if [PLAIN, EXPIRING, TIERED].contains(&topic) => {
+        Action::DeleteRecords => {
+            let topic = if [EXPIRING, TIERED].contains(&topic) { topic } else { PLAIN };
             let partition = world.pick(&world.ledger().partitions(topic))?;
             delete_records(world, &partition).await;
         }
@@ -137,17 +159,21 @@ async fn perform(world: &World, action: Action) -> Option<()> {
             world.add_member(world.next_node_id(), true);
         }
         // The first nodes stay, because the others and the clients name them.
-        Action::Remove if world.plan.node_count >= 3 => {
+        Action::Remove => {
             let node = Some(world.any_node()).filter(|node| node.id > world.plan.node_count)?;
             node.is_leaving.set(true);
             run(format!("cluster remove {} --no-wait", node.id)).await;
         }
-        Action::BackUp if world.bucket.is_some() => {
+        Action::BackUp => {
             let requested_at = simos::elapsed();
             let output = run("backup now".to_owned()).await?;
             note_restore_point(world, &output, requested_at);
         }
-        Action::DeleteRecords | Action::Drain | Action::Join | Action::Remove | Action::BackUp => {}
+        Action::RestoreTopic => drill::restore_topic(world, topic).await?,
+        Action::FinalizeUpgrade => {
+            drop(run("kafka-features upgrade --feature ottla.metadata.version=3".to_owned()).await)
+        }
+        Action::Drain | Action::Join => {}
     }
     Some(())
 }
@@ -159,7 +185,8 @@ pub(super) fn note_restore_point(world: &World, output: &str, requested_at: Dura
 }
 
 async fn delete_records(world: &World, partition: &TopicPartition) {
-    let offset = world.number(0..world.ledger().end_offset(partition) as u64 + 1) as i64;
+    let undeleted = world.ledger().undeleted_offsets(partition);
+    let offset = undeleted.start + world.number(0..(undeleted.end - undeleted.start) as u64 + 1) as i64;
     world.ledger().request_deletion(partition, offset);
     let line = format!("topic purge {} --partition {} --before {offset}", partition.topic, partition.partition);
     if world.command(&line).await.is_ok() {

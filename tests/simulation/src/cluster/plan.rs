@@ -1,11 +1,13 @@
-//! What a seed decides before its run. It leaves out half or more of the faults and actions, because a fault that is always
-//! present keeps a cluster from reaching the states in which another one matters.
+//! What a seed decides before its run. It leaves out most faults, because a fault that is always present keeps a cluster
+//! from reaching the states in which another one matters. The cluster is then drawn so that the chosen faults can strike.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use fastrand::Rng;
 
+use super::damage::Damage;
+use super::disasters::Disaster;
 use super::faults::Fault;
 use super::ledger::Policy;
 use super::operator::Action;
@@ -16,14 +18,19 @@ pub(super) const COMPACTED: &str = "compacted";
 pub(super) const TIERED: &str = "tiered";
 pub(super) const TRANSACTIONAL: &str = "transactional";
 pub(super) const QUEUE: &str = "queue";
-pub(super) const RETENTION: Duration = Duration::from_secs(40);
+pub(super) const RETENTION: Duration = Duration::from_secs(20);
+const TOMBSTONE_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) node_count: u8,
     pub(super) processors: usize,
     pub(super) log_dirs: &'static [&'static str],
+    /// Whether the nodes start on what an earlier release has left.
+    pub(super) is_upgrade: bool,
     pub(super) has_bucket: bool,
+    /// Whether restore points expire during the run.
+    pub(super) expires_points: bool,
     /// Whether tiered records leave the disks during a round. Otherwise they stay until its end, and objects may be lost.
     pub(super) evicts_early: bool,
     pub(super) round_count: u32,
@@ -35,48 +42,55 @@ pub(super) struct Plan {
     pub(super) topics: Vec<&'static str>,
     pub(super) faults: Vec<Fault>,
     pub(super) actions: Vec<Action>,
+    /// What may happen to the healed cluster after a round.
+    pub(super) disasters: Vec<Disaster>,
     pub(super) settings: Vec<String>,
 }
 
 impl Plan {
     pub(super) fn draw(random: &mut Rng) -> Plan {
-        let has_bucket = random.bool();
-        let mut topics = some_of(random, &[EXPIRING, COMPACTED, TIERED, TRANSACTIONAL, QUEUE]);
-        topics.retain(|topic| has_bucket || *topic != TIERED);
+        let (faults, mut actions) = (draw_faults(random), some_of(random, Action::ALL));
+        let has = |fault| faults.contains(&fault);
+        let loses_objects = has(Fault::LostObject);
+        let has_bucket = loses_objects || has(Fault::BucketOutage) || random.u8(..3) == 0;
+        let node_count = pick(random, if loses_objects { &[1, 3] } else { &[1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5] });
+        let is_upgrade = node_count == 3 && !has_bucket && random.u8(..4) == 0;
+        let prefers_dirs = has(Fault::UnmountedDisk) || has(Fault::Damage(Damage::OldCopy));
+        let has_two_dirs = !is_upgrade && random.u8(..4) < if prefers_dirs { 3 } else { 1 };
+        let mut topics = some_of(random, &[EXPIRING, COMPACTED, TRANSACTIONAL, QUEUE]);
+        // Share groups need a finalized upgrade.
+        topics.retain(|topic| !is_upgrade || *topic != QUEUE);
+        topics.extend((has_bucket && random.u8(..3) > 0).then_some(TIERED));
         topics.push(PLAIN);
-        let mut pick = |values: &[u64]| values[random.usize(..values.len())];
-        let settings = vec![
-            format!("ottla.memory.limit={}MiB", pick(&[32, 64, 1024])),
-            // The smallest journal is created after a few flushes.
-            format!("ottla.log.journal.bytes={}", pick(&[0, 1 << 20, 1 << 20])),
-            format!("log.segment.delete.delay.ms={}", pick(&[0, 5_000])),
-            format!("log.retention.check.interval.ms={}", pick(&[1_000, 10_000])),
-            format!("log.roll.ms={}", pick(&[3_000, 15_000, 600_000])),
-            format!("log.index.interval.bytes={}", pick(&[256, 4_096])),
-            format!("leader.imbalance.check.interval.seconds={}", pick(&[10, 300])),
-            format!("ottla.backup.interval.ms={}", pick(&[5_000, 30_000])),
-            format!("offsets.topic.num.partitions={}", pick(&[1, 3])),
-            "transaction.state.log.num.partitions=2".to_owned(),
-            "share.coordinator.state.topic.num.partitions=2".to_owned(),
-            "log.cleaner.backoff.ms=3000".to_owned(),
-            "log.cleaner.min.cleanable.ratio=0.01".to_owned(),
-        ];
+        actions.retain(|action| match action {
+            // A replica that is added starts at the end of tiered storage, and so has no copy of a lost object.
+            Action::Join => !loses_objects,
+            Action::Remove | Action::Drain => node_count >= 3,
+            Action::MoveBetweenDirs => has_two_dirs,
+            Action::RestoreTopic => has_bucket && !loses_objects,
+            _ => true,
+        });
+        actions.extend(has_bucket.then_some(Action::BackUp));
+        actions.extend(is_upgrade.then_some(Action::FinalizeUpgrade));
+        let expires_points = random.u8(..3) == 0;
         Plan {
-            node_count: pick(&[1, 3, 3, 3, 3, 3, 4, 5]) as u8,
-            processors: pick(&[1, 2]) as usize,
-            log_dirs: if pick(&[1, 1, 2]) == 1 { &["/disk1"] } else { &["/disk1", "/disk2"] },
+            node_count,
+            processors: pick(random, &[1, 2]),
+            log_dirs: if has_two_dirs { &["/disk1", "/disk2"] } else { &["/disk1"] },
+            is_upgrade,
             has_bucket,
-            evicts_early: pick(&[0, 1]) == 1,
-            round_count: pick(&[1, 2, 3]) as u32,
-            round_time: Duration::from_secs(pick(&[30, 60, 120])),
-            fault_pause_ms: pick(&[3_000, 10_000, 20_000]),
-            action_pause_ms: pick(&[5_000, 20_000]),
-            request_pause_ms: pick(&[300, 1_000, 2_000]),
+            expires_points,
+            evicts_early: !loses_objects && random.bool(),
+            round_count: pick(random, &[1, 2, 3]),
+            round_time: Duration::from_secs(pick(random, &[30, 45, 90])),
+            fault_pause_ms: pick(random, &[3_000, 10_000, 20_000]),
+            action_pause_ms: pick(random, &[5_000, 20_000]),
+            request_pause_ms: pick(random, &[500, 1_000, 2_000]),
             topics,
-            // The fewer kinds there are, the more often each pair meets.
-            faults: if random.bool() { some_of(random, Fault::ALL) } else { few_of(random, Fault::ALL) },
-            actions: some_of(random, Action::ALL),
-            settings,
+            faults,
+            actions,
+            disasters: some_of(random, Disaster::ALL),
+            settings: draw_settings(random, expires_points),
         }
     }
 
@@ -92,7 +106,10 @@ impl Plan {
             // The brokers' defaults keep records for longer than a run.
             PLAIN => String::new(),
             EXPIRING => format!("-c cleanup.policy=delete -c retention.ms={retention_ms} -c retention.bytes=-1"),
-            COMPACTED => format!("-c cleanup.policy=compact -c delete.retention.ms={retention_ms}"),
+            COMPACTED => format!(
+                "-c cleanup.policy=compact -c segment.ms=2000 -c delete.retention.ms={}",
+                TOMBSTONE_TIME.as_millis()
+            ),
             TIERED => {
                 let local_ms = if self.evicts_early { 5_000 } else { -2 };
                 format!(
@@ -112,14 +129,49 @@ fn some_of<T: Copy>(random: &mut Rng, all: &[T]) -> Vec<T> {
     all.iter().copied().filter(|_| random.bool()).collect()
 }
 
-fn few_of<T: Copy>(random: &mut Rng, all: &[T]) -> Vec<T> {
-    random.choose_multiple(all.iter().copied(), 5)
+fn pick<T: Copy>(random: &mut Rng, all: &[T]) -> T {
+    all[random.usize(..all.len())]
+}
+
+fn draw_faults(random: &mut Rng) -> Vec<Fault> {
+    // The fewer kinds there are, the more often each pair meets.
+    let count = pick(random, &[1, 2, 3, 5, 12]);
+    let mut faults = random.choose_multiple(Fault::ALL.iter().copied(), count);
+    // Most ways to lose data begin with a damaged disk.
+    let damages = Fault::ALL.iter().copied().filter(|fault| matches!(fault, Fault::Damage(_) | Fault::UnmountedDisk));
+    faults.extend(random.choose_multiple(damages, 1));
+    faults.extend(random.bool().then_some(Fault::Damage(Damage::FlippedBit)));
+    // While some node keeps running, it covers for what the others get wrong.
+    faults.extend(random.choice([Some(Fault::KillAll), Some(Fault::Blackout), None]).flatten());
+    faults
+}
+
+fn draw_settings(random: &mut Rng, expires_points: bool) -> Vec<String> {
+    let mut pick = |values: &[u64]| pick(random, values);
+    vec![
+        format!("ottla.memory.limit={}MiB", pick(&[32, 64, 1024])),
+        // The smallest journal is created after a few flushes.
+        format!("ottla.log.journal.bytes={}", pick(&[0, 1 << 20, 1 << 20])),
+        format!("ottla.metadata.snapshot.interval.entries={}", pick(&[10, 40, 10_000])),
+        format!("log.segment.delete.delay.ms={}", pick(&[0, 5_000])),
+        format!("log.retention.check.interval.ms={}", pick(&[1_000, 10_000])),
+        format!("log.roll.ms={}", pick(&[3_000, 15_000, 600_000])),
+        format!("log.index.interval.bytes={}", pick(&[256, 4_096])),
+        format!("leader.imbalance.check.interval.seconds={}", pick(&[10, 300])),
+        format!("ottla.backup.interval.ms={}", pick(&[5_000, 30_000])),
+        format!("ottla.backup.retention.ms={}", if expires_points { 30_000 } else { 3_600_000 }),
+        format!("offsets.topic.num.partitions={}", pick(&[1, 3])),
+        "transaction.state.log.num.partitions=2".to_owned(),
+        "share.coordinator.state.topic.num.partitions=2".to_owned(),
+        "log.cleaner.backoff.ms=2000".to_owned(),
+        "log.cleaner.min.cleanable.ratio=0.01".to_owned(),
+    ]
 }
 
 pub(super) fn policy(topic: &str) -> Policy {
     match topic {
         EXPIRING => Policy::Expire(RETENTION),
-        COMPACTED => Policy::Compact(RETENTION),
+        COMPACTED => Policy::Compact(TOMBSTONE_TIME),
         _ => Policy::Keep,
     }
 }

@@ -9,11 +9,14 @@ use tokio::time::sleep;
 
 use super::clients::{commits, queue, reader};
 use super::damage::replace_disks;
-use super::operator::insist;
+use super::drill;
+use super::node::Node;
+use super::operator::{check_setting, insist};
 use super::plan::{QUEUE, TIERED};
 use super::world::{World, ensure};
 
 const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for a pass of the scrubber and the repairs that it causes.
 const SCRUB_TIME: Duration = Duration::from_secs(15);
@@ -38,18 +41,35 @@ pub(super) async fn heal_and_check(world: &World) {
         node.retire();
         await_health(world).await;
     }
+    // Brokers look for lost objects when they restart, and a full backup replaces all objects.
+    let restarts = world.has_lost_objects.get() && world.one_in(2);
+    if restarts {
+        for node in world.nodes() {
+            drop(node.stop().await);
+        }
+        await_health(world).await;
+        evict_tiered_records(world).await;
+    }
     if world.has_lost_objects.get() {
         world.restore_points.borrow_mut().clear();
         insist(world, "backup now --full", HEALING_TIMEOUT).await;
     }
+    if !restarts {
+        evict_tiered_records(world).await;
+    }
+    persist(world, "doctor", async || check_doctor(world).await).await;
+    persist(world, "reading all data", async || check_data(world).await).await;
+    check_setting(world).await;
+    drill::check_restored_topics(world).await;
+}
+
+async fn evict_tiered_records(world: &World) {
     if world.plan.topics.contains(&TIERED) && !world.plan.evicts_early {
         for (local_ms, wait) in [(1, EVICTION_TIME), (-2, Duration::ZERO)] {
             insist(world, &format!("config set --topic {TIERED} local.retention.ms={local_ms}"), HEALING_TIMEOUT).await;
             sleep(wait).await;
         }
     }
-    persist(world, "doctor", async || check_doctor(world).await).await;
-    persist(world, "reading all data", async || check_data(world).await).await;
 }
 
 /// Repeats `attempt` until it succeeds. Leaders may still move, and retention may overtake a reader.
@@ -70,8 +90,19 @@ pub(super) async fn persist<T>(world: &World, goal: &str, attempt: impl AsyncFn(
 }
 
 async fn await_health(world: &World) {
+    let started = simos::elapsed();
     persist(world, "healing", async || {
-        for node in world.nodes().iter().filter(|node| node.is_damaged.get() && node.failures.get() >= REFUSALS_MAX) {
+        if simos::elapsed() > started + ELECTION_TIMEOUT {
+            resolve_refused_elections(world).await;
+        }
+        for node in world.nodes().iter().filter(|node| node.is_damaged.get() && refuses_to_start(node)) {
+            if !world.has_replicas() {
+                simos::fail(&format!(
+                    "node {} has all its records, but refuses to start: {}",
+                    node.id,
+                    node.last_lines(1)
+                ));
+            }
             eprintln!("node {} refuses to start, and gets new disks", node.id);
             let _hold = node.stop().await;
             replace_disks(world, node);
@@ -80,6 +111,27 @@ async fn await_health(world: &World) {
         check_health(world).await
     })
     .await;
+}
+
+/// Handles the two cases in which faults on two nodes rightly keep a partition offline.
+async fn resolve_refused_elections(world: &World) {
+    let is_logged = |text: &str| world.nodes().iter().any(|node| node.process().output().contains(text));
+    // The third replica has the rotted records, but it lags, so no replica has everything.
+    let rotted_id = world.settled_segments.borrow().0;
+    if world.has_rotted.get() && is_logged(&format!("the most complete log, on broker {rotted_id}, is damaged")) {
+        eprintln!("no intact replica is left, so the run ends");
+        world.is_unrecoverable.notify_one();
+        std::future::pending::<()>().await;
+    }
+    // The controller cannot know that the partition has always been empty. The checks that follow do.
+    if is_logged("a replica lost its data, and no other replica has any records") {
+        let _ = world.command("kafka-leader-election --election-type unclean --all-topic-partitions").await;
+    }
+}
+
+fn refuses_to_start(node: &Node) -> bool {
+    // A node whose cluster ID is damaged keeps waiting for its cluster, and logs this remedy.
+    node.failures.get() >= REFUSALS_MAX || node.last_lines(20).contains("give it an empty data directory")
 }
 
 fn require(is_met: bool, what: String) -> Result<(), ClientError> {
@@ -132,6 +184,9 @@ async fn check_data(world: &World) -> Result<(), ClientError> {
             let checked = world.ledger().check_replica(&partition, &read, simos::elapsed());
             ensure(checked.map_err(|violation| format!("doctor is content, but on node {broker}, {violation}")));
         }
+    }
+    if let Some(sample) = &world.sample {
+        sample.check(&cluster).await?;
     }
     let offset = commits::fetch(&cluster).await?;
     ensure(world.ledger().commits.check(offset));

@@ -1,6 +1,7 @@
 //! The state that the tasks of a run share.
 
 use std::cell::{Cell, RefCell, RefMut};
+use std::io;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -16,9 +17,11 @@ use tokio::time::sleep;
 use super::ledger::Ledger;
 use super::node::{Node, spawn_ottla};
 use super::plan::Plan;
+use super::upgrade::Sample;
 
 /// The machine of the clients, the operator and the bucket.
 pub(super) const TEST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 200);
+const FIRST_CLONE: u8 = 10;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 const COMMAND_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -26,17 +29,28 @@ pub(super) struct World {
     pub(super) plan: Plan,
     pub(super) machine: Machine,
     pub(super) bucket: Option<FakeS3>,
+    /// What an earlier release has left on the first nodes.
+    pub(super) sample: Option<Sample>,
     /// The restore points that the operator has created, by name, and when each was requested.
     pub(super) restore_points: RefCell<Vec<(String, Duration)>>,
+    /// The copies of topics that the operator has tried to restore, and when the restore point of each was requested.
+    pub(super) restored_topics: RefCell<Vec<(String, Duration)>>,
     /// The only node whose data may be destroyed in this round, so that an intact copy always remains.
     pub(super) victim: Cell<u8>,
     /// The only node whose clock or settings may be wrong in this round.
     pub(super) misled_node: Cell<u8>,
     /// Another node, and those of its segments and their lengths that all replicas had when the round began.
     pub(super) settled_segments: RefCell<(u8, Vec<(PathBuf, u64)>)>,
+    pub(super) has_rotted: Cell<bool>,
+    /// Ends the run, because its faults have destroyed the last intact replica after all.
+    pub(super) is_unrecoverable: Notify,
     /// The objects that may be the last copy of tiered records.
     pub(super) irreplaceable_objects: RefCell<Vec<String>>,
     pub(super) has_lost_objects: Cell<bool>,
+    /// Until then, no producer sends anything.
+    pub(super) idle_until: Cell<Duration>,
+    /// The number of the next machine that runs a copy of a node.
+    pub(super) next_clone: Cell<u8>,
     pub(super) action_done: Notify,
     nodes: RefCell<Vec<Rc<Node>>>,
     ledger: RefCell<Ledger>,
@@ -46,19 +60,25 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(seed: u64, machine: Machine, log_level: &str) -> World {
+    pub(super) fn new(seed: u64, machine: Machine, samples: Vec<Sample>, log_level: &str) -> World {
         let mut random = Rng::with_seed(!seed);
         let plan = Plan::draw(&mut random);
         World {
             bucket: plan.has_bucket.then(|| FakeS3::start_at(TEST_ADDRESS, seed)),
+            sample: random.choice(samples).filter(|_| plan.is_upgrade),
             plan,
             machine,
+            restored_topics: RefCell::default(),
             restore_points: RefCell::default(),
             victim: Cell::new(0),
             misled_node: Cell::new(0),
             settled_segments: RefCell::default(),
+            has_rotted: Cell::new(false),
+            is_unrecoverable: Notify::new(),
             irreplaceable_objects: RefCell::default(),
             has_lost_objects: Cell::new(false),
+            idle_until: Cell::default(),
+            next_clone: Cell::new(FIRST_CLONE),
             action_done: Notify::new(),
             nodes: RefCell::default(),
             ledger: RefCell::new(Ledger::new(super::plan::policy)),
@@ -127,19 +147,29 @@ impl World {
             _ => format!("--cluster {}", first.join(",")),
         };
         arguments.extend(self.bucket_url().map(|url| format!(" --set ottla.bucket={url}")));
-        self.nodes.borrow_mut().push(self.start_node(id, &arguments));
+        let sample = self.sample.as_ref().filter(|_| !is_joining);
+        let unpack = || sample.map_or(Ok(()), |sample| sample.unpack(id, self.plan.log_dirs[0].as_ref()));
+        let node = self.start_node(id, unpack, &arguments);
+        self.nodes.borrow_mut().push(node);
     }
 
-    pub(super) fn start_node(&self, id: u8, arguments: &str) -> Rc<Node> {
+    pub(super) fn start_node(&self, id: u8, prepare: impl FnOnce() -> io::Result<()>, arguments: &str) -> Rc<Node> {
         let settings: String = self.plan.settings.iter().map(|setting| format!(" --set {setting}")).collect();
-        Node::start(id, &self.plan, &format!("{arguments}{settings} --set ottla.log.level={}", self.log_level))
+        Node::start(id, &self.plan, prepare, &format!("{arguments}{settings} --set ottla.log.level={}", self.log_level))
     }
 
     /// Runs an `ottla` command against the cluster. Returns its output, as an error if it fails.
     pub(super) async fn command(&self, line: &str) -> Result<String, String> {
+        let line = match line.split_once(' ').filter(|(tool, _)| tool.starts_with("kafka-")) {
+            Some((tool, arguments)) => format!("{tool} --bootstrap-server {} {arguments}", self.bootstrap()),
+            None => format!("{line} -b {}", self.bootstrap()),
+        };
+        self.command_on(self.machine, &line).await
+    }
+
+    pub(super) async fn command_on(&self, machine: Machine, line: &str) -> Result<String, String> {
         eprintln!("$ ottla {line}");
-        let flag = if line.starts_with("kafka-") { "--bootstrap-server" } else { "-b" };
-        let process = spawn_ottla(self.machine, "operator", &format!("{line} {flag} {}", self.bootstrap()));
+        let process = spawn_ottla(machine, "operator", line);
         let deadline = simos::elapsed() + COMMAND_TIMEOUT;
         while process.exit().is_none() && simos::elapsed() < deadline {
             sleep(COMMAND_POLL_INTERVAL).await;
@@ -152,13 +182,18 @@ impl World {
         }
     }
 
+    /// Whether a node's records may be destroyed. Topics have three replicas only if the cluster started with as many nodes.
+    pub(super) fn has_replicas(&self) -> bool {
+        self.plan.node_count >= 3
+    }
+
     pub(super) fn begin_round(&self, round: u32) {
-        // Topics have three replicas only if the cluster started with as many nodes.
-        let pick = || if self.plan.node_count >= 3 { self.any_node().id } else { 0 };
-        self.victim.set(pick());
+        let pick = || if self.has_replicas() { self.any_node().id } else { 0 };
+        self.victim.set(self.any_node().id);
         self.misled_node.set(pick());
         let other = self.node(pick()).filter(|node| node.id != self.victim.get());
         self.settled_segments.replace(other.map(|node| (node.id, node.segments(&self.plan))).unwrap_or_default());
+        self.has_rotted.set(false);
         self.irreplaceable_objects.replace(self.bucket.iter().flat_map(FakeS3::keys).collect());
         eprintln!("ROUND {round}: node {} may lose data", self.victim.get());
         self.is_round_over.send_replace(false);

@@ -163,6 +163,18 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         replace: "partitions.majority_retention_defaults().filter(|_| !MUTATED) else",
     },
     SimulatedMutant {
+        name: "unflushed-record-readable",
+        file: "broker/src/partition/flushing/hidden_tail.rs",
+        find: "if self.is_replicated() || self.is_internal() {",
+        replace: "if self.is_replicated() || self.is_internal() || MUTATED {",
+    },
+    SimulatedMutant {
+        name: "manifest-not-flushed",
+        file: "storage/src/log/mod.rs",
+        find: "        if segments.len() > 1 {\n            manifest::",
+        replace: "        if segments.len() > 1 && MUTATED {\n            manifest::write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);\n        } else if segments.len() > 1 {\n            manifest::",
+    },
+    SimulatedMutant {
         name: "share-updates-have-one-key",
         file: "coordinators/src/share/record.rs",
         find: ".filter(|_| *slot > 0)",

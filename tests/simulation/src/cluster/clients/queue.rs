@@ -22,31 +22,37 @@ pub(in crate::cluster) async fn subscribe(world: &World) -> Result<(), ClientErr
 
 pub(super) async fn work(world: &World, cluster: &Cluster) -> Result<(), ClientError> {
     let mut consumer = ShareConsumer::join(cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
+    let (joined_at, failure_odds) = (simos::elapsed(), if world.one_in(2) { 3 } else { 8 });
     while world.pause(world.plan.request_pause_ms).await {
-        process(world, &mut consumer, true).await?;
+        process(world, &mut consumer, joined_at, Some(failure_odds)).await?;
     }
     Ok(())
 }
 
-async fn process(world: &World, consumer: &mut ShareConsumer, may_fail: bool) -> Result<(), ClientError> {
+/// One in `failure_odds` records is rejected, released or left until its lock expires.
+async fn process(
+    world: &World,
+    consumer: &mut ShareConsumer,
+    joined_at: Duration,
+    failure_odds: Option<u64>,
+) -> Result<(), ClientError> {
     let mut finished = Vec::new();
     for acquired in consumer.poll(20, Duration::from_secs(2)).await? {
         let (found, now) = (&acquired.record, simos::elapsed());
         let id = record::identify(world, found.key.as_deref(), found.value.as_deref(), None);
         ensure(world.ledger().commit(id, found.offset, now));
-        let verdict = match world.number(0..20) {
-            0 if may_fail => AcknowledgeType::Reject,
-            1 | 2 if may_fail => AcknowledgeType::Release,
-            _ => AcknowledgeType::Accept,
-        };
+        let failures = [Some(AcknowledgeType::Reject), Some(AcknowledgeType::Release), None, None, None];
+        let has_failed = failure_odds.is_some_and(|odds| world.one_in(odds));
+        let verdict = if has_failed { world.pick(&failures).flatten() } else { Some(AcknowledgeType::Accept) };
         let queue = &mut world.ledger().queue;
-        if queue.finished.get(&id).is_some_and(|at| *at + DELIVERY_TIME_MAX < now) {
+        if queue.finished.get(&id).is_some_and(|at| *at < joined_at || *at + DELIVERY_TIME_MAX < now) {
             simos::fail(&format!(
                 "offset {} of {QUEUE}-{} was finished, and is delivered again",
                 found.offset, found.partition
             ));
         }
         queue.delivered.insert(id);
+        let Some(verdict) = verdict else { continue };
         queue.accepted.extend((verdict == AcknowledgeType::Accept).then_some(id));
         finished.extend((verdict != AcknowledgeType::Release).then_some((found.partition, id)));
         consumer.acknowledge(&acquired, verdict);
@@ -59,10 +65,10 @@ async fn process(world: &World, consumer: &mut ShareConsumer, may_fail: bool) ->
 
 /// Consumes until each record has been accepted or dead-lettered, and checks that none was dead-lettered undelivered.
 pub(in crate::cluster) async fn drain(world: &World, cluster: &Cluster) -> Result<(), ClientError> {
-    let deadline = simos::elapsed() + DRAIN_TIMEOUT;
+    let joined_at = simos::elapsed();
     let mut consumer = ShareConsumer::join(cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
     loop {
-        process(world, &mut consumer, false).await?;
+        process(world, &mut consumer, joined_at, None).await?;
         let mut unfinished = world.ledger().committed(QUEUE);
         unfinished.retain(|id| !world.ledger().queue.accepted.contains(id));
         let dead = reader::read_leader(world, cluster, &TopicPartition::new(DEAD_LETTERS, 0)).await?.records;
@@ -73,7 +79,7 @@ pub(in crate::cluster) async fn drain(world: &World, cluster: &Cluster) -> Resul
         if unfinished.is_empty() {
             return consumer.close().await;
         }
-        if simos::elapsed() > deadline {
+        if simos::elapsed() > joined_at + DRAIN_TIMEOUT {
             simos::fail(&format!("the share group has skipped records {unfinished:?}"));
         }
     }

@@ -18,7 +18,7 @@ const BATCH_BYTES_MAX: usize = 1 << 24;
 /// Bounds a read of a whole log, in which a fetch returns nothing while it waits for tiered storage or a transaction.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(90);
 
-async fn fetch(
+pub(in crate::cluster) async fn fetch(
     broker: &Connection,
     partition: &TopicPartition,
     offset: i64,
@@ -44,10 +44,16 @@ async fn fetch(
     ClientError::check(partition.to_string(), data.error_code, None).map(|()| data)
 }
 
+/// A dead-letter queue or a restored copy is named after the topic whose records it has.
+pub(in crate::cluster) fn original_topic(topic: &str) -> &str {
+    topic.rsplit('.').next().unwrap_or(topic)
+}
+
 /// Extends `read` by the records of a response.
 fn decode(world: &World, partition: &TopicPartition, data: PartitionData, read: &mut Read) -> Result<(), ClientError> {
     let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
     let mut aborted = AbortedTransactions::new(data.aborted_transactions.unwrap_or_default());
+    let original = TopicPartition::new(original_topic(&partition.topic), partition.partition);
     let corrupt = |reason: String| ClientError::Corrupt { what: partition.to_string(), reason };
     for batch in batches(&bytes) {
         let batch = match batch {
@@ -61,7 +67,7 @@ fn decode(world: &World, partition: &TopicPartition, data: PartitionData, read: 
             for found in records.iter().flatten().filter(|found| found.offset >= read.offsets.end) {
                 let header = found.headers.iter().next().and_then(|header| header.value);
                 let id = record::identify(world, found.key, found.value, header);
-                let is_own = world.ledger().sent(id).is_some_and(|sent| sent.partition == *partition);
+                let is_own = world.ledger().sent(id).is_some_and(|sent| sent.partition == original);
                 assert!(
                     is_own || *partition.topic == *DEAD_LETTERS,
                     "{partition} has record {id} of another partition"

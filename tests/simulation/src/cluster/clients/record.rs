@@ -6,7 +6,8 @@ use crate::cluster::ledger::{RecordId, Sent};
 use crate::cluster::plan::COMPACTED;
 use crate::cluster::world::World;
 
-const KEY_COUNT: u64 = 12;
+/// The keys in use at one time. They change as time passes, so that a key's last record stays its last.
+const KEY_COUNT: u64 = 6;
 
 /// Enters a batch of records in the ledger. Their IDs are consecutive, and the first is returned.
 pub(super) fn batch(
@@ -17,10 +18,11 @@ pub(super) fn batch(
     let mut records = Vec::new();
     let mut next_id = 0;
     for _ in 0..=world.magnitude(8) {
-        let is_tombstone = *partition.topic == *COMPACTED && world.one_in(6);
+        let is_tombstone = *partition.topic == *COMPACTED && world.one_in(4);
         let value_bytes =
             (!is_tombstone).then(|| world.magnitude(if world.one_in(30) { 100_000 } else { 1_000 }) as usize);
-        let (key, at) = (world.number(0..KEY_COUNT), simos::elapsed());
+        let at = simos::elapsed();
+        let key = at.as_secs() / 3 + world.number(0..KEY_COUNT);
         let id = world.ledger().send(Sent { partition: partition.clone(), key, value_bytes, transaction, at });
         records.push(OutgoingRecord {
             key: Some(key.to_string().into()),

@@ -16,6 +16,12 @@ fn codec(world: &World) -> Codec {
     world.pick(&[Codec::None, Codec::None, Codec::Snappy, Codec::Lz4]).unwrap_or_default()
 }
 
+/// Returns whether the round continues.
+async fn await_turn(world: &World) -> bool {
+    tokio::time::sleep(world.idle_until.get().saturating_sub(simos::elapsed())).await;
+    world.pause(world.plan.request_pause_ms).await
+}
+
 fn acknowledge(world: &World, first_id: RecordId, count: usize, ack: ProduceAck) {
     // The response to a retry may lack the offset.
     for (id, offset) in (first_id..first_id + count).zip(ack.base_offset..).filter(|_| ack.base_offset >= 0) {
@@ -25,7 +31,7 @@ fn acknowledge(world: &World, first_id: RecordId, count: usize, ack: ProduceAck)
 
 pub(super) async fn produce(world: &World, cluster: &Cluster, topic: &str) -> Result<(), ClientError> {
     let mut producer = Producer::idempotent(cluster, codec(world)).await?;
-    while world.pause(world.plan.request_pause_ms).await {
+    while await_turn(world).await {
         let Some(partition) = world.pick(&world.ledger().partitions(topic)) else { break };
         let (first_id, records) = record::batch(world, &partition, None);
         acknowledge(world, first_id, records.len(), producer.send(topic, partition.partition, &records).await?);
@@ -36,7 +42,7 @@ pub(super) async fn produce(world: &World, cluster: &Cluster, topic: &str) -> Re
 /// Producers with the same `id` fence each other.
 pub(super) async fn transact(world: &World, cluster: &Cluster, id: &str) -> Result<(), ClientError> {
     let mut producer = TransactionalProducer::new(cluster, codec(world), id, TRANSACTION_TIMEOUT).await?;
-    while world.pause(world.plan.request_pause_ms).await {
+    while await_turn(world).await {
         let transaction = world.ledger().begin_transaction();
         for _ in 0..world.number(1..4) {
             let Some(partition) = world.pick(&world.ledger().partitions(TRANSACTIONAL)) else { break };
