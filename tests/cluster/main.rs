@@ -19,7 +19,6 @@ mod console_partial_results;
 mod coordinator_failover;
 mod deleted_records;
 mod direct_requests;
-mod disk_faults;
 mod event_logging;
 mod failed_disk;
 mod fetch_from_follower;

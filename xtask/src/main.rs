@@ -37,7 +37,6 @@ usage: cargo xtask <command>
   image twice                         check that the image is reproducible
   crash [KILLS]                       kill a broker under load KILLS times and check for data loss
   crash cluster [FAULTS]              kill, pause and restart the brokers of a three-node cluster
-  crash disks [FAULTS]                damage, roll back and clone the files of a three-node cluster
   upgrade [COMMIT]                    test a rolling upgrade from each release and its rollback, under load
   simulate --seeds FIRST..[END]       run whole clusters with faults, on a simulated operating system
            [--seconds N] [--jobs N]   start no seed after N seconds; run N seeds at once

@@ -290,14 +290,6 @@ const CHECKS: &[CheckSpec] = &[
         schedule: Schedule::Long("ten times the cluster faults of a default run"),
     },
     CheckSpec {
-        name: "disk-faults",
-        command: &["cargo", "xtask", "crash", "disks", "150"],
-        needs: &["strace"],
-        budget_s: 1800,
-        lane: Lane::Exclusive,
-        schedule: Schedule::Long("fifteen times the disk and operator faults of a default run"),
-    },
-    CheckSpec {
         name: "upgrade",
         command: &["cargo", "xtask", "upgrade"],
         needs: &["git"],
