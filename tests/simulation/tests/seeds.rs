@@ -5,7 +5,7 @@ use std::process::Command;
 use test_support::skips::{Missing, skip};
 
 /// About three minutes of processor time in a development build.
-const FIXED_SEEDS: &str = "0..4";
+const FIXED_SEEDS: &str = "0..7";
 
 /// Returns the simulation's output, or `None` if it cannot run here.
 fn simulate(arguments: &[&str]) -> Option<String> {
