@@ -328,14 +328,17 @@ impl Cluster {
         self.metadata_budget.apply_image(&image);
         self.quotas.apply_image(&image);
         self.telemetry.apply_image(&image);
-        let config = match self.config_source.resolve(&image, self.node_id()) {
-            Ok(config) => Arc::new(config),
-            Err(error) => {
-                METADATA_ERRORS.add(1);
-                error!(%error, "failed to apply the dynamic configuration; keeping the previous one");
-                Arc::clone(&self.config())
+        let mut config = Arc::clone(&self.config());
+        // Resolving all settings takes longer than the rest of a typical change.
+        if !config.layers.is_current(&image, self.node_id()) {
+            match self.config_source.resolve(&image, self.node_id()) {
+                Ok(resolved) => config = Arc::new(resolved),
+                Err(error) => {
+                    METADATA_ERRORS.add(1);
+                    error!(%error, "failed to apply the dynamic configuration; keeping the previous one");
+                }
             }
-        };
+        }
         // Rebuilding the authorizer allocates memory for every ACL. `will_allocate` first releases unused pages if the
         // process is near its memory limit.
         self.memory.will_allocate(image.acl_count() * size_of::<AclBinding>());

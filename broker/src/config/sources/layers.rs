@@ -70,6 +70,15 @@ impl Layers {
         }
     }
 
+    /// Whether these are the dynamic settings that `image` has for broker `node_id`.
+    pub(crate) fn is_current(&self, image: &Image, node_id: i32) -> bool {
+        let is_same = |own: &BTreeMap<String, String>, resource| {
+            image.configs(&resource).map_or(own.is_empty(), |configs| **configs == *own)
+        };
+        is_same(&self.dynamic_broker, ConfigResource::Broker(node_id))
+            && is_same(&self.dynamic_default, ConfigResource::DefaultBroker)
+    }
+
     /// Replaces the dynamic settings of `resource` with `configs`.
     pub(in crate::config) fn with_dynamic(
         mut self,
