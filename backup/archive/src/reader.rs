@@ -12,8 +12,8 @@ use crate::point::PartitionPoint;
 use crate::record_block::RecordBlock;
 use crate::store::Archive;
 
-/// Ends the descent through manifests that refer to each other in a cycle.
-const DEPTH_MAX: u8 = 64;
+/// Ends the descent through manifests that refer to each other in a cycle. Each repair around a lost manifest adds two levels.
+const DEPTH_MAX: u16 = 4096;
 /// The most requests that one [`BlockStream`] has in flight.
 const REQUESTS_MAX: usize = 16;
 
@@ -21,7 +21,7 @@ const REQUESTS_MAX: usize = 16;
 pub struct ExtentCursor {
     archive: Archive,
     /// The unvisited extents with their depths, the next one last.
-    stack: Vec<(Extent, u8)>,
+    stack: Vec<(Extent, u16)>,
 }
 
 impl ExtentCursor {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bucket::ObjectInfo;
+use protocol::Uuid;
 use state::cluster::BlockRef;
 
 use crate::block::{HEADER_BYTES, end_position, parse_header};
@@ -18,6 +19,12 @@ use crate::store::Archive;
 
 /// How many earlier objects are tried.
 const CANDIDATES_MAX: usize = 1024;
+
+/// Sorts the objects of a revision by the time at which their manifests were written.
+fn order(key: &str) -> Option<(i64, i64, u64, Uuid)> {
+    // The last part of the key of a mere manifest starts with its time.
+    SliceKey::parse(key).map(|slice| (slice.offsets.end, slice.offsets.start, slice.point_number, slice.random))
+}
 
 impl Archive {
     /// Returns the extents that `parent` points to. If its manifest is damaged, the offsets that no other manifest has
@@ -54,6 +61,12 @@ impl Archive {
                 Ok(Manifest { extents: self.manifest(&stored).await?.within(&stored, &(i64::MIN..i64::MAX)) })
             };
             match read.await.map(Arc::new) {
+                // It was written after the loss, and would lead back here.
+                Ok(manifest)
+                    if manifest
+                        .extents
+                        .iter()
+                        .any(|extent| extent.level > 0 && order(&extent.block.key) >= order(&lost.key)) => {}
                 Ok(manifest) => {
                     self.cache_manifest(&cache_key, Arc::clone(&manifest));
                     return Ok(manifest);
@@ -71,9 +84,7 @@ impl Archive {
         let mut add = |object: ObjectInfo| {
             let Some(slice) = SliceKey::parse(&object.key).filter(|_| object.key != lost_key) else { return };
             if slice.revision == lost.revision && slice.offsets.end <= lost.offsets.start {
-                // The last part of the key of a mere manifest starts with its time.
-                let order = (slice.offsets.end, slice.offsets.start, slice.point_number, slice.random);
-                nearest.insert((order, object.key, object.size_bytes));
+                nearest.insert((order(&object.key), object.key, object.size_bytes));
             }
             if nearest.len() > CANDIDATES_MAX {
                 nearest.pop_first();

@@ -351,3 +351,25 @@ async fn fuzzed_payloads_are_parsed_or_rejected() {
     }
     assert!((1000..9900).contains(&rejected), "{rejected}");
 }
+
+#[tokio::test]
+async fn manifests_that_point_to_lost_ones_lead_to_all_records() {
+    let mut writer = Writer::new();
+    writer.append(12).await;
+    // Every second manifest is lost, so the next one refers to it as damaged.
+    for number in 0..80 {
+        writer.point_number += 1;
+        let Writer { generation, partition, point_number, .. } = &writer;
+        let (partition, point_number) = (*partition, *point_number);
+        let key = SliceKey { generation, partition, revision: 0, offsets: 12..12, point_number, random: Uuid::ZERO };
+        let mut object = writer.archive.writer(key.to_string());
+        let stored = object.push_document(&Document::new(&writer.manifest));
+        writer.backup.manifest = Some(stored);
+        if number % 2 == 0 {
+            writer.archive.put(object).await.unwrap();
+        } else {
+            writer.manifest = Manifest::replacing_damaged(&writer.backup, 0);
+        }
+        writer.check(&writer.row()).await.unwrap();
+    }
+}
