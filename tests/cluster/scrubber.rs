@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use protocol::ErrorCode;
+use test_support::binary_under_test::ottla;
 use test_support::broker_process::BrokerProcess;
 use test_support::topics;
 
@@ -52,6 +53,9 @@ async fn the_only_replica_reports_corruption_and_serves_the_rest() {
     broker.await_line(&["ERROR", "corrupt records found", "first_offset=2 last_offset=2", &damage_message]);
     assert_eq!(metric(&broker, "ottla_scrub_corruptions_total"), 1.0);
     assert_eq!(metric(&broker, "ottla_partitions_corrupt"), 1.0);
+    let doctor = ottla().args(["doctor", "--read-only", "-b", &broker.address]).output().unwrap();
+    let report = String::from_utf8_lossy(&doctor.stdout);
+    assert!(!doctor.status.success() && report.contains("has corrupt records in 1 partition"), "{report}");
     assert_eq!(replica.offsets_from(0).await, Ok(vec![0, 1]));
     assert_eq!(replica.offsets_from(2).await, Err(ErrorCode::KAFKA_STORAGE_ERROR));
     assert_eq!(replica.produce(ACKS_ALL, b"more").await, ErrorCode::NONE);

@@ -2,12 +2,13 @@
 //!
 //! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
-use client::health::{Finding, WARNING_KEY, offline_logs};
+use client::health::{Finding, WARNING_KEY, corrupt_logs, offline_logs};
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
 use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, ConfigResource, check_topic_name};
+use storage::TopicPartition;
 
 use super::broker_loggers;
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, authorize_configs};
@@ -136,12 +137,16 @@ fn describe_broker(context: &Context, name: &str, with_warnings: bool) -> Descri
 fn warnings(context: &Context) -> Vec<Finding> {
     let may_describe = |group_id: &str| context.authorize_quietly(Operation::Describe, Resource::group(group_id));
     let registry = context.broker.config().open_registry_warning();
-    let mut offline = context.broker.partitions().offline_only_replicas();
-    let count = offline.len();
-    offline.retain(|partition| context.authorize_quietly(Operation::Describe, Resource::topic(&partition.topic)));
-    let names: Vec<String> = offline.iter().map(ToString::to_string).collect();
-    let logs = (count > 0).then(|| offline_logs(context.broker.node_id(), count, &names));
-    logs.into_iter().chain(registry).chain(context.broker.share_partitions().findings(may_describe)).collect()
+    let report = |mut logs: Vec<TopicPartition>, finding: fn(i32, usize, &[String]) -> Finding| {
+        let count = logs.len();
+        logs.retain(|partition| context.authorize_quietly(Operation::Describe, Resource::topic(&partition.topic)));
+        let names: Vec<String> = logs.iter().map(ToString::to_string).collect();
+        (count > 0).then(|| finding(context.broker.node_id(), count, &names))
+    };
+    let partitions = context.broker.partitions();
+    let logs =
+        [report(partitions.offline_only_replicas(), offline_logs), report(partitions.corrupt_logs(), corrupt_logs)];
+    logs.into_iter().flatten().chain(registry).chain(context.broker.share_partitions().findings(may_describe)).collect()
 }
 
 /// Describes a client metrics subscription, or returns the defaults if it does not exist.

@@ -216,6 +216,6 @@ fn write_scrubber(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let help = "Time of the last completed scrubber pass, in seconds since the Unix epoch; 0 before the first pass.";
     let completed = SCRUB_STATS.completed_ms.load(Ordering::Relaxed) / 1_000;
     out.single("ottla_scrub_last_pass_timestamp_seconds", Gauge, help, completed);
-    let corrupt = view.broker.partitions().corrupt_count() as u64;
+    let corrupt = view.broker.partitions().corrupt_logs().len() as u64;
     out.single("ottla_partitions_corrupt", Gauge, "Partitions with unrepaired corrupt records.", corrupt);
 }

@@ -24,7 +24,7 @@ pub use members::{NO_CONTROLLER, duration, members, time_since_contact};
 pub use node_failure::Topology;
 pub use partitions::{PartitionProblem, ProblemGroup, is_loopback_host, partitions, problem_groups};
 pub use quorum::{Voter, VoterState, quorum, voters};
-pub use reported::{REGISTRY_CHECK, WARNING_KEY, decode_warning, encode_warning, offline_logs};
+pub use reported::{REGISTRY_CHECK, WARNING_KEY, corrupt_logs, decode_warning, encode_warning, offline_logs};
 pub use share_groups::{stalled_share_group, unusable_dead_letter_queue};
 
 /// The name of a read-only config entry that a broker reports if it authenticates other nodes only by their address.

@@ -18,9 +18,19 @@ const FAIL: &str = "fail";
 /// The finding for `count` partitions whose only replica is offline. `names` are those that the user may see.
 #[must_use]
 pub fn offline_logs(broker_id: i32, count: usize, names: &[String]) -> Finding {
+    failed_logs(broker_id, "cannot use the only log of", count, names)
+}
+
+/// Like [`offline_logs`], for partitions with corrupt records that have not been repaired.
+#[must_use]
+pub fn corrupt_logs(broker_id: i32, count: usize, names: &[String]) -> Finding {
+    failed_logs(broker_id, "has corrupt records in", count, names)
+}
+
+fn failed_logs(broker_id: i32, problem: &str, count: usize, names: &[String]) -> Finding {
     let partitions = if count == 1 { "1 partition".to_owned() } else { format!("{count} partitions") };
     let names = if names.is_empty() { String::new() } else { format!(": {}", abbreviated_list(names)) };
-    let what = format!("broker {broker_id} cannot use the only log of {partitions}{names}");
+    let what = format!("broker {broker_id} {problem} {partitions}{names}");
     Finding::fail(
         LOGS_CHECK,
         what,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
-use storage::{Damage, OffsetGap, ReadError, StorageError, Throttler};
+use storage::{Damage, OffsetGap, ReadError, StorageError, Throttler, TopicPartition};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -105,9 +105,10 @@ impl Partition {
 }
 
 impl Partitions {
-    /// How many open partitions have corrupt records that are not repaired yet.
-    pub(crate) fn corrupt_count(&self) -> usize {
-        self.all().iter().filter(|partition| !partition.log().damage().is_empty()).count()
+    /// The open partitions with corrupt records that are not repaired yet.
+    pub(crate) fn corrupt_logs(&self) -> Vec<TopicPartition> {
+        let corrupt = self.all().into_iter().filter(|partition| !partition.log().damage().is_empty());
+        corrupt.map(|partition| partition.log().partition().clone()).collect()
     }
 
     /// Waits until the scrubber has found offset gaps that it cannot explain, and returns them. Those that are not settled
