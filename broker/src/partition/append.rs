@@ -261,14 +261,18 @@ impl Partition {
     }
 
     /// Returns a receiver that resolves when the whole current log is committed, or `None` if it already is. The
-    /// previous leader's last records may still be uncommitted.
+    /// previous leader's last records may still be uncommitted, and a single replica's flush may have failed.
     pub(crate) fn until_committed(self: &Arc<Self>, leader_epoch: i32) -> Option<oneshot::Receiver<DurabilityResult>> {
         let end_offset = self.log_end_offset();
-        if self.high_watermark() >= end_offset {
+        let (committed_offset, condition) = match self.is_replicated() {
+            true => (self.high_watermark(), AckCondition::COMMITTED),
+            false => (self.log().durable_offset(), AckCondition::COMMITTED_AND_FLUSHED),
+        };
+        if committed_offset >= end_offset {
             return None;
         }
         let leader_append = LeaderAppend { leader_epoch, end_offset, new_bytes: 0, ends_transaction: false };
-        self.publish_append(&leader_append, AckCondition::COMMITTED)
+        self.publish_append(&leader_append, condition)
     }
 
     /// Appends a coordinator's records, provided that this broker still leads in `leader_epoch`. If the epoch has

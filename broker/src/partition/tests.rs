@@ -189,3 +189,13 @@ async fn append_at_a_stale_offset_is_rejected() {
     assert_eq!(fixture.partition.log_end_offset(), 1);
     assert!(fixture.partition.append_internal_at(1, record(), 0).await.is_ok());
 }
+
+/// A coordinator that reloads its log would otherwise acknowledge a retry, because its record is there already.
+#[tokio::test]
+async fn log_whose_flush_fails_is_not_committed() {
+    let fixture = Fixture::new(0);
+    fixture.disk.set_flush_mode(FlushMode::Fail);
+    append(&fixture, record(), false).await;
+    let committed = fixture.partition.until_committed(fixture.partition.leader_epoch()).expect("it needs a flush");
+    assert_eq!(timeout(DEADLINE, committed).await.unwrap().unwrap(), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+}
