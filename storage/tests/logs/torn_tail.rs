@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use fastrand::Rng;
+use protocol::records::{BatchBuilder, Codec};
 use simdisk::SimDisk;
 use storage::file_io::{read_file, write_file};
 use storage::{Disk, LogDir, PartitionLog, SharedLimits, StorageError};
@@ -115,5 +116,19 @@ fn accepting_the_loss_removes_only_the_damaged_batch() {
         let log = dir.accept_loss(&partition(0), || open_log(&dir)).unwrap();
         assert_eq!(log.log_end_offset(), end_offset as i64);
         assert!(read_all(&log, 0) == intact.concat() && copies(&disk) == [tail]);
+    }
+}
+
+#[test]
+fn zeros_of_a_compression_trailer_are_no_sign_of_a_torn_write() {
+    for codec in [Codec::Lz4, Codec::Gzip] {
+        let disk = crash(b"v", false, |bytes, _| {
+            let mut batch = BatchBuilder::new(BATCHES as i64).codec(codec, None);
+            batch.append(7, None, Some(b"value"), &[]);
+            let mut batch = batch.build();
+            batch[30] ^= 1;
+            bytes.extend(batch);
+        });
+        assert_corrupt(&disk, &format!("{codec:?}"));
     }
 }

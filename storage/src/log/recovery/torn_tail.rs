@@ -21,6 +21,8 @@ use crate::{Deletion, removal};
 
 /// The smallest unit that a disk writes or loses.
 const SECTOR_BYTES: u64 = 512;
+/// The bits of a batch's attributes that name its compression.
+const CODEC_MASK: u8 = 0b111;
 const READ_BYTES: u64 = 64 << 10;
 const COPY_SUFFIX: &str = ".truncated";
 /// The most copies that a partition keeps. Those of the lowest offsets are removed first.
@@ -68,7 +70,7 @@ impl<'a> InvalidTail<'a> {
     /// `next_intact` is the position of the first batch with a valid checksum after the invalid one.
     fn classify(&self, next_intact: Option<u64>, has_rebooted: bool) -> io::Result<bool> {
         let (start, end) = (self.bytes.start, next_intact.unwrap_or(self.bytes.end));
-        let mut header = [0; CRC_START];
+        let mut header = [0; CRC_START + size_of::<i16>()];
         read_exact(&*self.file, &mut header, start)?;
         let number = |bytes: Range<usize>| header[bytes].iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
         let (offset, magic, crc) =
@@ -84,8 +86,12 @@ impl<'a> InvalidTail<'a> {
             return Ok(false);
         }
         if !has_rebooted {
-            // A batch ends with at most one zero byte unless its last value is empty or ends with zeros.
-            return Ok(next_intact.is_some() || are_records_intact || is_whole && !self.is_zero(end - 2..end)?);
+            // A batch ends with at most one zero byte unless its last value is empty or ends with zeros. The trailers of
+            // LZ4 and gzip add up to four.
+            let zero_bytes = if header[CRC_START + 1] & CODEC_MASK == 0 { 2 } else { 6 };
+            return Ok(next_intact.is_some()
+                || are_records_intact
+                || is_whole && !self.is_zero(end - zero_bytes..end)?);
         }
         let may_be_stale = start.next_multiple_of(SECTOR_BYTES) < end && !is_whole
             || start.is_multiple_of(SECTOR_BYTES) && declared_end.is_none();
