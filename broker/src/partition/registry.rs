@@ -253,7 +253,8 @@ impl Partitions {
         let config = self.topic_config(&topic.name);
         let dir = self.dir_for_opening(topic, index)?;
         let log_dir = &dir.log_dir;
-        let open = || log_dir.open_log(&name, topic.id, config.log_config());
+        let is_replicated = topic.partition(index).is_some_and(|state| state.replicas.len() > 1);
+        let open = || log_dir.open_replica(&name, topic.id, config.log_config(), is_replicated);
         let opened = if log_dir.is_missing(&name, topic.id) {
             let (path, reason) = (log_dir.path().join(name.to_string()), "the directory is missing".to_owned());
             Err(StorageError::Corrupt { path, position: 0, reason })

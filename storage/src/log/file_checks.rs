@@ -29,6 +29,9 @@ impl PartitionLog {
     /// trusted, if any. No checksum covers those two fields, so one flipped bit there can make a log look more complete
     /// than an intact replica. No valid record has an epoch above `leader_epoch`.
     pub fn first_implausible_offset(&self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
+        if let Some(damage) = self.damage().pop().filter(|damage| damage.offsets.end >= self.log_end_offset()) {
+            return Ok(Some(damage.offsets.start));
+        }
         let (disk, segments) = (&*self.shared.disk, self.segments());
         let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(None) };
         let file = segment.file(disk)?;

@@ -10,6 +10,7 @@ use super::append::{PendingWrites, segment_bytes};
 use super::{PartitionLog, WriterState};
 use crate::config::LogConfig;
 use crate::error::{AppendError, StorageError};
+use crate::metadata_files::copied_gaps;
 use crate::mutex::lock;
 use crate::segment::index::TIME_ENTRY_BYTES;
 use crate::segment::{BatchSummary, Segment};
@@ -178,12 +179,16 @@ impl PartitionLog {
             first_end > next_offset,
             format_args!("a batch ends at {first_end}, and the log at {next_offset}"),
         )?;
-        if run
-            .batches
-            .iter()
-            .any(|batch| batch.base_offset() > std::mem::replace(&mut next_offset, batch.next_offset()))
-        {
+        let mut gaps_end = None;
+        for batch in run.batches {
+            if batch.base_offset() > std::mem::replace(&mut next_offset, batch.next_offset()) {
+                gaps_end = Some(batch.base_offset());
+            }
+        }
+        if let Some(gaps_end) = gaps_end {
             self.expect_gaps()?;
+            copied_gaps::write(disk, &self.dir, gaps_end)?;
+            self.copied_gaps_end.store(gaps_end, Ordering::Release);
         }
         segment.write(disk, &run.bytes, config.preallocate.then_some(segment_bytes(config)))?;
         segment.touch(now_ms);

@@ -50,7 +50,7 @@ use crate::file_io::remove_records;
 use crate::journal::Journal;
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
-use crate::metadata_files::manifest::{self, LastSegment};
+use crate::metadata_files::manifest;
 use crate::metadata_files::partition_inventory::Inventory;
 use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
@@ -144,6 +144,7 @@ pub struct PartitionLog {
     /// after `writer`.
     restart_points: Mutex<RestartPoints>,
     cleaner: CleanerState,
+    copied_gaps_end: AtomicI64,
     scrub: ScrubState,
     segment_seqlock: SegmentSeqlock,
     /// Serializes flushes, so that the flushed offset never covers data that another flush is still writing.
@@ -192,6 +193,7 @@ impl PartitionLog {
             // If the log existed before, the journal may still have entries from the last time that it was open.
             journal_entries_end: Mutex::new(if recovered.has_dir { shared.journal.written_bytes() } else { 0 }),
             cleaner: CleanerState::new(cleaned),
+            copied_gaps_end: AtomicI64::new(recovered.copied_gaps_end),
             scrub: ScrubState::default(),
             segment_seqlock: SegmentSeqlock::default(),
             shared,
@@ -278,6 +280,11 @@ impl PartitionLog {
         self.segments().iter().map(|segment| segment.size()).sum()
     }
 
+    /// When the last record was written, by this machine's clock or the file's time. `None` if there is none.
+    pub fn last_write_ms(&self) -> Option<i64> {
+        self.segments().iter().rfind(|segment| segment.size() > 0).map(|segment| segment.last_append_ms())
+    }
+
     /// Returns the number of segments.
     pub fn segment_count(&self) -> usize {
         self.segments().len()
@@ -331,10 +338,7 @@ impl PartitionLog {
         now_ms: i64,
     ) -> Result<Arc<Segment>, StorageError> {
         let disk = &*self.shared.disk;
-        if !writer.has_dir {
-            self.create_dir()?;
-            writer.has_dir = true;
-        }
+        self.ensure_dir(writer)?;
         let end = self.log_end_offset();
         let mut segments = (*self.segments()).clone();
         if let Some(active) = segments.last() {
@@ -365,9 +369,11 @@ impl PartitionLog {
         let next = created.inspect_err(|_| self.undo_roll(base))?;
         segments.push(Arc::clone(&next));
         self.publish_segments(segments);
-        self.update_manifest();
-        if !is_first && let Err(error) = remove_old_snapshots(disk, &self.dir, end) {
-            warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
+        if !is_first {
+            self.update_manifest();
+            if let Err(error) = remove_old_snapshots(disk, &self.dir, end) {
+                warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
+            }
         }
         Ok(next)
     }
@@ -389,13 +395,13 @@ impl PartitionLog {
     /// Writes the segment manifest, the file that lists the log's current segments. The segments' directory entries
     /// must be durable, and the caller must hold the writer lock.
     pub(crate) fn update_manifest(&self) {
-        let segments = self.segments();
-        if segments.len() > 1 {
-            manifest::write_flushed(&*self.shared.disk, &self.dir, &segments);
-        }
+        manifest::update(&*self.shared.disk, &self.dir, &self.segments());
     }
 
-    fn create_dir(&self) -> Result<(), StorageError> {
+    fn ensure_dir(&self, writer: &mut WriterState) -> Result<(), StorageError> {
+        if writer.has_dir {
+            return Ok(());
+        }
         let disk = &*self.shared.disk;
         // Remove the checkpointed offsets of any earlier topic with this name, so that recovery cannot apply them to
         // this log after a crash.
@@ -404,6 +410,7 @@ impl PartitionLog {
         self.shared.unsynced_dirs.record_created();
         partition_metadata::write(disk, &self.dir, self.topic_id)?;
         self.unsynced_names.mark(deferred_sync::DIRECTORY);
+        writer.has_dir = true;
         Ok(())
     }
 
@@ -548,7 +555,7 @@ impl PartitionLog {
         if let Some(active) = self.segments().last() {
             active.seal(disk)?;
             active.close();
-            manifest::write(disk, &self.dir, &self.segments(), LastSegment::Sealed);
+            manifest::seal(disk, &self.dir, &self.segments(), true);
             // Fsync the directory, because the index files may have been created just now.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         }

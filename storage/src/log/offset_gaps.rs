@@ -32,6 +32,13 @@ impl PartitionLog {
         self.cleaned_offset() > 0 || self.config().compact
     }
 
+    /// The offset from which no batch is missing. Below it, leader epochs that were copied or rebuilt from the batches may be
+    /// missing or start late.
+    pub fn gaps_end_offset(&self) -> i64 {
+        // A pass finds nothing that replaces its last record.
+        self.copied_gaps_end.load(Ordering::Acquire).max(self.cleaned_offset() - 1)
+    }
+
     /// Durably records that the log has legitimate gaps, with the lowest cleaner offset that a checkpoint stores. The
     /// caller must hold the writer lock.
     pub(super) fn expect_gaps(&self) -> Result<(), StorageError> {
@@ -91,8 +98,12 @@ impl PartitionLog {
         // The log cannot have ended in a gap, unless it was compacted there since.
         let has_ended_in_gap =
             (gap_start + 1..end_offset).contains(&recovery_point) && self.cleaned_offset() <= gap_start;
+        // Without a recovery point, the gap may be one that Kafka or an earlier release has copied.
+        let is_new_gap = (1..=gap_start).contains(&recovery_point)
+            && self.cleaned_offset() <= gap_start
+            && self.copied_gaps_end.load(Ordering::Acquire) < last.base_offset;
         // A restore ends a log with an empty batch after a gap.
-        if last.record_count > 0 && (has_ended_in_gap || !self.expects_gaps()) {
+        if last.record_count > 0 && (has_ended_in_gap || is_new_gap || !self.expects_gaps()) {
             *lock(&self.scrub.unreported) = Some(record_moved_batch(segment, gap_start, &last));
         }
     }

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use super::{PartitionLog, WriterState};
 use crate::config::LogConfig;
 use crate::error::StorageError;
-use crate::metadata_files::manifest;
+use crate::metadata_files::manifest::{LastSegment, Manifest};
 use crate::mutex::lock;
 use crate::segment::Segment;
 use crate::{Deletion, removal};
@@ -162,13 +162,12 @@ impl PartitionLog {
         let (disk, segments) = (&*self.shared.disk, self.segments());
         let (below, start) = (segments[count].base_offset(), self.log_start_offset());
         removal::permit(&self.partition, Deletion::Repeated { below, deleted_below: start })?;
-        manifest::remove(disk, &self.dir)?;
+        Manifest::of(&segments[count..], LastSegment::Active).save_or_remove(disk, &self.dir)?;
         self.publish_segments(segments[count..].to_vec());
         for segment in &segments[..count] {
             segment.rename_for_deletion(disk)?;
         }
         disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
-        self.update_manifest();
         segments[..count].iter().try_for_each(|segment| self.delete_renamed_segment(segment))
     }
 }

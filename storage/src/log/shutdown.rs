@@ -13,7 +13,7 @@ use super::{PartitionLog, WriterState};
 use crate::disk::Disk;
 use crate::disk::syncfs::FileSystem;
 use crate::error::StorageError;
-use crate::metadata_files::manifest::{self, LastSegment};
+use crate::metadata_files::manifest;
 use crate::mutex::lock;
 
 /// Closes the logs of one log directory, from any number of threads.
@@ -92,7 +92,8 @@ impl PartitionLog {
         if let Some(active) = segments.last() {
             active.seal_without_sync(disk)?;
             active.close();
-            manifest::write(disk, &self.dir, &segments, LastSegment::Sealed);
+            // Recovery can check any other log without its manifest.
+            manifest::seal(disk, &self.dir, &segments, self.expects_gaps());
         }
         let mut restart_points = lock(&self.restart_points);
         restart_points.discard_pending();

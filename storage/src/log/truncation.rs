@@ -17,7 +17,7 @@ use super::transactions::UnstableTxns;
 use super::{ALL_COMMITTED, PartitionLog, WriterState};
 use crate::clock::wall_ms;
 use crate::error::StorageError;
-use crate::metadata_files::manifest;
+use crate::metadata_files::manifest::{self, LastSegment, Manifest};
 use crate::mutex::lock;
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond};
 use crate::segment::{Segment, TruncationPlan};
@@ -52,7 +52,7 @@ impl PartitionLog {
         }
         let _flushing = lock(&self.flush_lock);
         let _suspended = self.suspend_journaling()?;
-        self.cap_metadata_at(plan.end_offset)?;
+        self.cap_metadata_at(plan.end_offset, retained)?;
         self.apply_truncation(&mut writer, retained, removed, &plan).inspect_err(|_| self.poison())
     }
 
@@ -71,6 +71,8 @@ impl PartitionLog {
 
     /// Empties the log and creates a segment whose name durably records the start offset.
     fn reset_locked(&self, writer: &mut WriterState, offset: i64) -> Result<(), StorageError> {
+        // Creating the directory erases the checkpoints, so it must come before the start offset is saved.
+        self.ensure_dir(writer)?;
         self.remove_all_segments(writer, offset)?;
         self.roll_at(writer, offset, wall_ms())?;
         let _flushing = lock(&self.flush_lock);
@@ -78,7 +80,7 @@ impl PartitionLog {
     }
 
     /// Lowers or removes all on-disk metadata that says the log extends beyond `end`.
-    fn cap_metadata_at(&self, end: i64) -> Result<(), StorageError> {
+    fn cap_metadata_at(&self, end: i64, retained: &[Arc<Segment>]) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         // Lower the in-memory offsets first, because concurrent checkpoints read them.
         self.flushed_offset.fetch_min(end, Ordering::AcqRel);
@@ -87,7 +89,7 @@ impl PartitionLog {
             self.high_watermark.fetch_min(end, Ordering::AcqRel);
         }
         self.shared.checkpoints.truncate(disk, &self.partition, end)?;
-        manifest::remove(disk, &self.dir)?;
+        Manifest::of(retained, LastSegment::Active).save_or_remove(disk, &self.dir)?;
         lock(&self.restart_points).discard_pending();
         // Removing the snapshots needs no fsync here: the next directory fsync makes it durable, and that fsync
         // precedes the removal of any batch.
@@ -121,7 +123,6 @@ impl PartitionLog {
         writer.producers = producers;
         self.flushed_offset.store(end, Ordering::Release);
         self.flushed_bytes.store(self.appended_bytes(), Ordering::Release);
-        self.update_manifest();
         // Write the indexes first, because the restart point in the snapshot records their lengths.
         let written = active.write_indexes(disk).and_then(|()| self.write_final_snapshot(&writer.producers));
         if let Err(error) = written {

@@ -17,8 +17,8 @@ use crate::error::StorageError;
 use crate::file_io::{FileReader, read_file, remove_file, replace_file};
 use crate::log::PartitionLog;
 use crate::log::recovery::torn_tail::InvalidTail;
-use crate::metadata_files::manifest::{self, Manifest};
-use crate::metadata_files::partition_metadata;
+use crate::metadata_files::manifest::Manifest;
+use crate::metadata_files::{copied_gaps, partition_metadata};
 use crate::producers::remove_snapshots_beyond;
 use crate::removal;
 use crate::segment::intact_batches::{segment_bases, visit_intact, visit_intact_from};
@@ -183,6 +183,7 @@ impl LogDir {
         INDEX_SUFFIXES.iter().try_for_each(|suffix| remove_file(disk, &dir.join(file_name(base, suffix))))?;
         // A cleaner offset shows that the log is expected to have gaps.
         self.shared.checkpoints.set_cleaned_offset(disk, partition, 1)?;
+        copied_gaps::write(disk, &dir, tail.end_offset)?;
         let rewritten = replace_file(disk, &path, |out| {
             io::copy(&mut FileReader::new(file).take(tail.intact_bytes), out)?;
             let (mut end_offset, mut written) = (tail.intact_end_offset, Ok(()));
@@ -203,7 +204,8 @@ impl LogDir {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         self.needs_recovery().insert(partition.clone());
         remove_snapshots_beyond(disk, &dir, end_offset)?;
-        manifest::remove(disk, &dir)?;
+        let last_base = segment_bases(disk, &dir)?.last().copied().unwrap_or(-1);
+        Manifest::read(disk, &dir)?.releasing(last_base..i64::MAX).save_or_remove(disk, &dir)?;
         self.shared.checkpoints.truncate(disk, partition, end_offset)
     }
 
@@ -250,8 +252,8 @@ impl LogDir {
             self.shared.checkpoints.recovery_point_and_log_start(partition).0.max(self.readable_end(partition));
         if self.has_dir(partition) {
             let dir = self.partition_dir(partition);
-            manifest::remove(disk, &dir)?;
             let bases = segment_bases(disk, &dir)?;
+            Manifest::of_bases(bases.iter().copied()).save_or_remove(disk, &dir)?;
             if let (Some(base), tail @ ReadableTail { has_hole: true, .. }) =
                 (bases.last(), self.readable_tail(&dir, &bases)?)
             {

@@ -262,9 +262,21 @@ impl LogDir {
         topic_id: Uuid,
         config: LogConfig,
     ) -> Result<PartitionLog, StorageError> {
+        self.open_replica(partition, topic_id, config, false)
+    }
+
+    /// Like [`LogDir::open_log`]. A log that `is_replicated` also counts as corrupt if it cannot show that it has all its
+    /// segments.
+    pub fn open_replica(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: LogConfig,
+        is_replicated: bool,
+    ) -> Result<PartitionLog, StorageError> {
         self.check_journal()?;
         let clean = self.clean && !self.needs_recovery().contains(partition);
-        let opened = self.open_and_recover(partition, topic_id, config, clean);
+        let opened = self.open_and_recover(partition, topic_id, config, clean, is_replicated);
         let mut needs_recovery = self.needs_recovery();
         match &opened {
             Ok(_) => needs_recovery.remove(partition),
@@ -280,6 +292,7 @@ impl LogDir {
         topic_id: Uuid,
         config: LogConfig,
         clean: bool,
+        is_replicated: bool,
     ) -> Result<PartitionLog, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
@@ -298,8 +311,15 @@ impl LogDir {
         let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
         let has_rebooted = self.has_rebooted;
         let before_truncation = &|| lock(&self.truncations).add(disk, &self.path, Some(partition));
-        let checkpointed =
-            Checkpointed { clean, has_rebooted, before_truncation, recovery_point, log_start_offset, epochs_checksum };
+        let checkpointed = Checkpointed {
+            clean,
+            has_rebooted,
+            before_truncation,
+            recovery_point,
+            log_start_offset,
+            epochs_checksum,
+            is_replicated,
+        };
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;
         if self.shared.checkpoints.cleaned_offset(partition) > recovered.log_end_offset {
             // The cleaner offset is beyond the log end, so it refers to lost records. Reset it, or new records at those

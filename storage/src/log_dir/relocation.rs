@@ -102,7 +102,7 @@ impl LogDir {
             checkpoints.update(disk, std::iter::once(offsets))?;
             checkpoints.set_cleaned_offset(disk, partition, source.cleaned_offset())?;
         }
-        let log = self.open_and_recover(partition, source.topic_id(), (*source.config()).clone(), true)?;
+        let log = self.open_and_recover(partition, source.topic_id(), (*source.config()).clone(), true, false)?;
         let offsets = |log: &PartitionLog| (log.log_start_offset(), log.log_end_offset(), log.size_bytes());
         if offsets(&log) != offsets(source) {
             let reason = "the copy differs from the original".to_owned();

@@ -122,6 +122,11 @@ impl LeaderEpochs {
         true
     }
 
+    /// Whether an epoch has records below `offset`.
+    pub(crate) fn starts_before(&self, offset: i64) -> bool {
+        self.entries.first().is_some_and(|(_, start)| *start < offset)
+    }
+
     /// Returns the leader epoch in which `offset` was written.
     pub(crate) fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
         let index = self.entries.partition_point(|(_, start)| *start <= offset).checked_sub(1)?;

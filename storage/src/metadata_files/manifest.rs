@@ -1,18 +1,19 @@
 //! The segment manifest: the segments that a partition directory must contain.
 //!
 //! Retention removes the first segments and compaction leaves gaps, so the segment files alone cannot show that one of
-//! them is missing or truncated. The manifest lists only durable data. It is removed durably before the log itself
-//! removes or shortens a segment.
+//! them is missing or truncated. The manifest lists only durable data, and is replaced durably before the log itself
+//! removes or shortens a segment. A replica that has lost it must show otherwise that it is whole (`log/recovery/`).
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{read_file, replace_without_dir_sync, write_unflushed};
+use crate::file_io::{read_file, write_file, write_unflushed};
 use crate::segment::{Segment, file_name};
 use crate::{Deletion, removal};
 
@@ -25,6 +26,12 @@ struct ManifestEntry {
     size_bytes: u64,
     /// The [`index_checksum`] of the segment, computed when its data file was `size_bytes` long.
     index_checksum: u32,
+}
+
+impl ManifestEntry {
+    fn of_any_size(base_offset: i64) -> ManifestEntry {
+        ManifestEntry { base_offset, size_bytes: 0, index_checksum: 0 }
+    }
 }
 
 /// The manifest of one log; empty if the file is missing or damaged.
@@ -56,6 +63,37 @@ impl Manifest {
             Some(ManifestEntry { base_offset, size_bytes, index_checksum: fields.next()?.parse().ok()? })
         };
         rows.lines().map(entry).collect::<Option<_>>().map(Manifest)
+    }
+
+    /// Lists `segments` as they are now.
+    pub(crate) fn of(segments: &[Arc<Segment>], last: LastSegment) -> Manifest {
+        let entry = |(index, segment): (usize, &Arc<Segment>)| {
+            let base_offset = segment.base_offset();
+            if last == LastSegment::Active && index + 1 == segments.len() {
+                return ManifestEntry::of_any_size(base_offset);
+            }
+            ManifestEntry { base_offset, size_bytes: segment.size(), index_checksum: index_checksum(segment) }
+        };
+        Manifest(segments.iter().enumerate().map(entry).collect())
+    }
+
+    /// Lists segments whose sizes are unknown.
+    pub(crate) fn of_bases(bases: impl IntoIterator<Item = i64>) -> Manifest {
+        Manifest(bases.into_iter().map(ManifestEntry::of_any_size).collect())
+    }
+
+    /// Lets the segment at `offsets.start` shrink, and the others in `offsets` disappear.
+    pub(crate) fn releasing(mut self, offsets: Range<i64>) -> Manifest {
+        self.0.retain(|entry| entry.base_offset == offsets.start || !offsets.contains(&entry.base_offset));
+        if let Some(first) = self.0.iter_mut().find(|entry| entry.base_offset == offsets.start) {
+            *first = ManifestEntry::of_any_size(offsets.start);
+        }
+        self
+    }
+
+    /// Whether the manifest would show that a segment before `base_offset` is missing.
+    pub(crate) fn reaches(&self, base_offset: i64) -> bool {
+        self.0.last().is_some_and(|last| last.base_offset >= base_offset)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -96,11 +134,41 @@ impl Manifest {
         }
     }
 
-    /// Rewrites the manifest file if log recovery found more `segments` than the manifest lists. A log with a single
-    /// segment has no closed segment, so it is skipped.
+    /// Rewrites the manifest file if it lacks some of the `segments` that log recovery found, or their sizes.
     pub(crate) fn rewrite_if_incomplete(&self, disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
-        if segments.len() > self.0.len().max(1) {
-            write_flushed(disk, dir, segments);
+        let mut closed = self.0.iter().zip(segments).rev().skip(1);
+        if segments.len() > self.0.len() || closed.any(|(entry, segment)| entry.size_bytes < segment.size()) {
+            update(disk, dir, segments);
+        }
+    }
+
+    /// A log whose only segment starts at offset 0 can lose only its end, which the recovery point shows.
+    fn is_needed(&self) -> bool {
+        self.reaches(1)
+    }
+
+    fn render(&self) -> String {
+        let row =
+            |entry: &ManifestEntry| format!("{} {} {}\n", entry.base_offset, entry.size_bytes, entry.index_checksum);
+        let rows: String = self.0.iter().map(row).collect();
+        format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes()))
+    }
+
+    /// Replaces the file atomically and durably.
+    pub(crate) fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        let path = dir.join(FILE);
+        write_file(disk, &path, self.render().as_bytes()).map_err(StorageError::io("write", &path))
+    }
+
+    /// Like [`Manifest::save`], but removes the file if the disk is full, so that segments can still be removed.
+    pub(crate) fn save_or_remove(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        if !self.is_needed() {
+            return remove(disk, dir);
+        }
+        let is_full = |kind| matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        match self.save(disk, dir) {
+            Err(StorageError::Io { source, .. }) if is_full(source.kind()) => remove(disk, dir),
+            saved => saved,
         }
     }
 }
@@ -111,45 +179,32 @@ fn index_checksum(segment: &Segment) -> u32 {
     segment.append_aborted_checksum(crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes()))
 }
 
-fn render(segments: &[Arc<Segment>], last: LastSegment) -> String {
-    let row = |(index, segment): (usize, &Arc<Segment>)| {
-        let base = segment.base_offset();
-        if last == LastSegment::Active && index + 1 == segments.len() {
-            return format!("{base} 0 0\n");
-        }
-        format!("{base} {} {}\n", segment.size(), index_checksum(segment))
-    };
-    let rows: String = segments.iter().enumerate().map(row).collect();
-    format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes()))
-}
-
 /// Whether the manifest file lists exactly these segments, and lists the last segment as sealed (no longer growing).
 pub(crate) fn lists_as_sealed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) -> bool {
-    let Ok(Some(stored)) = read_file(disk, &dir.join(FILE)) else { return false };
-    render(segments, LastSegment::Sealed).as_bytes() == stored
+    Manifest::read(disk, dir).is_ok_and(|stored| stored == Manifest::of(segments, LastSegment::Sealed))
 }
 
-/// Writes the manifest. A failure is ignored, because it only means fewer checks at the next start.
-pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last: LastSegment) {
-    let path = dir.join(FILE);
-    let written =
-        write_unflushed(disk, &path, render(segments, last).as_bytes()).map_err(StorageError::io("write", &path));
-    if let Err(error) = written {
-        debug!(%error, "cannot write the segment manifest");
+/// Lists the segments of a log that is being closed. Unless it `flushes`, a power loss can destroy the manifest until the
+/// caller has flushed the file system.
+pub(crate) fn seal(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], flushes: bool) {
+    let (path, text) = (dir.join(FILE), Manifest::of(segments, LastSegment::Sealed).render());
+    let write = if flushes && segments.len() > 1 { write_file } else { write_unflushed };
+    if let Err(error) = write(disk, &path, text.as_bytes()) {
+        debug!(path = %path.display(), %error, "cannot add the last segment's size to the segment manifest");
     }
 }
 
-/// Like `write`, but durable. Without a manifest, a missing first segment passes for retention, and the other replicas follow
-/// if this one is elected. After a power loss, an unflushed file may also have the blocks of an earlier manifest.
-pub(crate) fn write_flushed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
-    let (path, text) = (dir.join(FILE), render(segments, LastSegment::Active));
-    let written = replace_without_dir_sync(disk, &path, |out| out.write_all(text.as_bytes()));
-    if let Err(error) = written.and_then(|()| disk.sync_dir(dir)) {
-        debug!(path = %path.display(), %error, "cannot write the segment manifest");
+/// Adds to the manifest durably. After a failure, the earlier manifest is still valid.
+pub(crate) fn update(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
+    let manifest = Manifest::of(segments, LastSegment::Active);
+    if manifest.is_needed()
+        && let Err(error) = manifest.save(disk, dir)
+    {
+        warn!(%error, "failed to update the segment manifest; the next start may take longer; check the disk's free space");
     }
 }
 
-/// Removes the manifest durably. This needs no free space, so retention still works on a full disk.
+/// Removes the manifest durably.
 pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     match removal::remove_existing_file(disk, &path, Deletion::NoRecords { path: &path }) {

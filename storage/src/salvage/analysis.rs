@@ -1,6 +1,7 @@
 //! Reads one partition's segments and chooses which of them to keep.
 
 use std::io::ErrorKind;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use super::{PartitionPlan, SetAside};
@@ -9,6 +10,7 @@ use crate::error::StorageError;
 use crate::journal::{Destination, replay};
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::partition_metadata;
+use crate::segment::intact_batches::visit_intact_from;
 use crate::segment::parse_file_offset;
 use crate::segment::scan::scan;
 use crate::topic_partition::TopicPartition;
@@ -32,7 +34,9 @@ pub(super) struct SegmentFile {
     pub(super) name: String,
     pub(super) base_offset: i64,
     pub(super) bytes: u64,
-    /// The length of the intact batches at the start of the file.
+    /// The bytes to drop from the start of the file, because they are damaged and have only deleted records.
+    pub(super) skipped_bytes: u64,
+    /// The position at which the intact batches end.
     pub(super) intact_bytes: u64,
     /// The offset after the last intact batch.
     end_offset: i64,
@@ -64,7 +68,11 @@ impl PartitionAnalysis {
         for name in &names {
             if let Some(base_offset) = parse_file_offset(name, ".log").or_else(|| parse_file_offset(name, SWAP_SUFFIX))
             {
-                segments.push(SegmentFile::read(disk, &dir, name, base_offset, &known_ends)?);
+                let mut segment = SegmentFile::read(disk, &dir, name, (base_offset, 0), &known_ends)?;
+                if let Some(start) = segment.start_after_damage(disk, &dir, log_start)? {
+                    segment = SegmentFile::read(disk, &dir, name, start, &known_ends)?;
+                }
+                segments.push(segment);
             } else if LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
                 let path = dir.join(name);
                 let bytes = disk.open(&path, false).and_then(|file| file.len());
@@ -114,7 +122,7 @@ impl SegmentFile {
         disk: &dyn Disk,
         dir: &Path,
         name: &str,
-        base_offset: i64,
+        (base_offset, skipped_bytes): (i64, u64),
         known_ends: &[i64],
     ) -> Result<SegmentFile, StorageError> {
         let path = dir.join(name);
@@ -123,7 +131,7 @@ impl SegmentFile {
         let (mut end_offset, mut is_compacted) = (base_offset, name.ends_with(SWAP_SUFFIX));
         // The state before the last batch, if that follows a gap and may have too high a base offset.
         let (mut before_gap, mut is_moved) = (None, false);
-        let scan_end = scan(&*file, &path, 0..bytes, true, |batch, position| {
+        let scan_end = scan(&*file, &path, skipped_bytes..bytes, true, |batch, position| {
             let (first, last) = (batch.base_offset(), batch.last_offset());
             if first < end_offset || last < first || last - base_offset > i64::from(i32::MAX) {
                 is_moved |= first < end_offset;
@@ -141,7 +149,27 @@ impl SegmentFile {
             (intact_bytes, end_offset, is_compacted) = before;
             tail_error = Some(format!("the batch after offset {} has a wrong base offset", end_offset - 1));
         }
-        Ok(SegmentFile { name, base_offset, bytes, intact_bytes, end_offset, tail_error, is_compacted })
+        Ok(SegmentFile { name, base_offset, bytes, skipped_bytes, intact_bytes, end_offset, tail_error, is_compacted })
+    }
+
+    /// If the first damage is among deleted records, which no scrubber checks, returns the base offset and the position of
+    /// the batch with `log_start`.
+    fn start_after_damage(
+        &self,
+        disk: &dyn Disk,
+        dir: &Path,
+        log_start: i64,
+    ) -> Result<Option<(i64, u64)>, StorageError> {
+        let mut start = None;
+        if self.tail_error.is_some() && self.end_offset < log_start && !self.name.ends_with(SWAP_SUFFIX) {
+            visit_intact_from(disk, dir, self.base_offset, self.intact_bytes + 1, |batch, position| {
+                start = (batch.base_offset()..batch.next_offset())
+                    .contains(&log_start)
+                    .then(|| (batch.base_offset(), position));
+                if start.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+        }
+        Ok(start)
     }
 
     fn set_aside_whole(&self, reason: &str) -> SetAside {

@@ -21,9 +21,11 @@ use crate::file_io::{self, FileReader, remove_file};
 use crate::journal::replay::{self, JournalState};
 use crate::log_dir::{CLEAN_SHUTDOWN_FILE, aside_name, parse_dir_name};
 use crate::metadata_files::checkpoint::Checkpoints;
+use crate::metadata_files::manifest::Manifest;
 use crate::metadata_files::partition_inventory::Inventory;
 use crate::metadata_files::{leader_epochs, manifest, partition_metadata};
 use crate::removal;
+use crate::segment::intact_batches::segment_bases;
 use crate::segment::{INDEX_SUFFIXES, file_name, parse_file_offset};
 use crate::topic_partition::TopicPartition;
 use analysis::{PartitionAnalysis, SegmentFile};
@@ -106,6 +108,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
                 partition_metadata::sync(disk, &dir)?;
             }
             sync_dir(disk, &dir)?;
+            Manifest::of_bases(segment_bases(disk, &dir)?).save_or_remove(disk, &dir)?;
         }
         checkpoints.cap_at_salvaged_end(&analysis.plan.partition, analysis.plan.end_offset);
         if !analysis.kept.is_empty() {
@@ -181,7 +184,7 @@ fn move_aside(
     Ok(Some(aside))
 }
 
-/// Truncates a segment after its intact batches, flushes it, and renames it to `<base offset>.log` if it has another
+/// Reduces a segment to its intact batches, flushes it, and renames it to `<base offset>.log` if it has another
 /// name.
 fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
     let (path, final_path) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
@@ -191,6 +194,11 @@ fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Resul
             .map_err(StorageError::io("truncate", &path))?;
     }
     file.sync().map_err(StorageError::io("flush", &path))?;
+    if segment.skipped_bytes > 0 {
+        let mut rest = FileReader::at(file, segment.skipped_bytes);
+        file_io::replace_file(disk, &path, |out| io::copy(&mut rest, out).map(drop))
+            .map_err(StorageError::io("write", &path))?;
+    }
     if path != final_path {
         disk.rename(&path, &final_path).map_err(StorageError::io("rename", &path))?;
     }

@@ -110,6 +110,10 @@ impl Segment {
         }
         let (from, mut is_reached, file) = (plan.position, false, self.file(disk)?);
         let scan_end = scan(&*file, &self.path, from..self.size(), true, |batch, position| {
+            // No checksum covers the base offset.
+            if batch.base_offset() < plan.end_offset || !self.can_hold(batch.last_offset()) {
+                return Err(format!("a batch has the impossible base offset {}", batch.base_offset()));
+            }
             if batch.last_offset() >= offset {
                 is_reached = true;
                 return Err("the index does not point to the start of a batch".to_owned());

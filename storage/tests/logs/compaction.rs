@@ -120,7 +120,7 @@ impl Scenario {
     fn reopen(&mut self) {
         let limits = SharedLimits { tail_cache_bytes: [0, 1 << 20][self.rng.usize(..2)], ..SharedLimits::default() };
         let dir = LogDir::open(Arc::new(self.disk.clone()), self.path.path(), limits).unwrap();
-        let log = dir.open_log(&partition(0), topic_id(1), self.config.clone()).unwrap();
+        let log = dir.open_replica(&partition(0), topic_id(1), self.config.clone(), true).unwrap();
         self.open = Some((dir, log));
         self.model.check(self.log(), true);
         let start = self.log().log_start_offset();
@@ -391,7 +391,7 @@ fn corruption_aborts_a_pass_and_changes_nothing() {
 fn open_on_sim_disk(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageError> {
     let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
     let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), limits)?;
-    let log = dir.open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 900, ..config() })?;
+    let log = dir.open_replica(&partition(0), topic_id(1), LogConfig { segment_bytes: 900, ..config() }, true)?;
     Ok((dir, log))
 }
 

@@ -28,6 +28,24 @@ fn follower_recovers_a_prefix_of_one_history_after_power_loss() {
     run_seeds("follower's log", SEEDS, SEEDS * FAILURES, |seed| Scenario::new(seed).run());
 }
 
+/// The epoch file still has an epoch in which this replica led and wrote nothing. It would make the log look newer than it is.
+#[test]
+fn epoch_without_records_does_not_claim_a_batch_after_a_gap() {
+    let mut scenario = Scenario::new(0);
+    scenario.config = config();
+    let (dir, log) = scenario.open().unwrap();
+    log.become_follower();
+    log.append_as_follower(scenario.batch(0, 1).into(), 1, 0).unwrap();
+    log.become_leader(3).unwrap();
+    log.flush().unwrap();
+    log.become_follower();
+    log.append_as_follower(scenario.batch(10, 1).into(), 4, 0).unwrap();
+    drop((dir, log));
+    scenario.disk.end_process();
+
+    assert_eq!(scenario.open().unwrap().1.epoch_for_offset(10), Some(1));
+}
+
 struct Scenario {
     rng: Rng,
     disk: SimDisk,

@@ -20,6 +20,7 @@ mod journal_power_loss;
 mod kafka_tools;
 mod lifecycle;
 mod log_model;
+mod missing_segments;
 mod power_loss;
 mod random_schedules;
 mod recovery;

@@ -376,7 +376,7 @@ impl Scenario {
     fn open(&self) -> Result<(LogDir, PartitionLog), StorageError> {
         let limits = SharedLimits { tail_cache_bytes: 0, restart_interval_bytes: 0, ..SharedLimits::default() };
         let dir = LogDir::open(Arc::new(self.disk.clone()), Path::new("/data"), limits)?;
-        let log = dir.open_log(&partition(0), topic_id(self.topic), self.config.clone())?;
+        let log = dir.open_replica(&partition(0), topic_id(self.topic), self.config.clone(), true)?;
         Ok((dir, log))
     }
 
@@ -390,7 +390,7 @@ impl Scenario {
                     (self.flushed, self.deleted_up_to) = (0, 0);
                     self.written.clear();
                     dir.delete_log(&log)?;
-                    log = dir.open_log(&partition(0), topic_id(self.topic), self.config.clone())?;
+                    log = dir.open_replica(&partition(0), topic_id(self.topic), self.config.clone(), true)?;
                 }
                 0..13 => self.append(&log)?,
                 13..16 => self.flushed = self.flushed.max(log.flush()?),

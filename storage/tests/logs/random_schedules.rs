@@ -88,7 +88,7 @@ impl Scenario {
 
     fn reopen(&mut self) {
         let dir = LogDir::open(std::sync::Arc::new(self.disk.clone()), self.path.path(), self.limits).unwrap();
-        let log = dir.open_log(&partition(0), topic_id(1), self.config.clone()).unwrap();
+        let log = dir.open_replica(&partition(0), topic_id(1), self.config.clone(), true).unwrap();
         self.open = Some((dir, log));
     }
 

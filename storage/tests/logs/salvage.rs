@@ -176,3 +176,21 @@ fn a_partition_that_was_not_copied_is_reported() {
     assert_eq!((plan.partition, plan.topic_id, plan.end_offset, plan.claimed_offset), (partition(0), None, 0, 10));
     assert_eq!(salvage::plan(&disk, path.path()).unwrap(), []);
 }
+
+#[test]
+fn damage_among_deleted_records_costs_no_others() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
+    let batch_bytes = plain_batch(2, 1_000, b"v").len();
+    for _ in 0..6 {
+        append(&log, plain_batch(2, 1_000, b"v")).unwrap();
+    }
+    log.advance_log_start_offset(5, 1_000).unwrap();
+    dir.checkpoint([&log].into_iter()).unwrap();
+    let kept = read_all(&log, 5);
+    drop((dir, log));
+    crate::scrub::flip_bit(&files(path.path(), ".log")[0], 2 * batch_bytes as u64 - 1, 0);
+    let plan = salvage::apply(&disk, path.path()).unwrap().remove(0);
+    assert_eq!((plan.first_offset, plan.end_offset, plan.set_aside), (5, 12, Vec::new()));
+    assert_eq!(read_all(&open_first_partition(&disk, path.path(), config()).1, 5), kept);
+}

@@ -223,3 +223,33 @@ fn offline_salvage_keeps_no_batch_with_a_wrong_base_offset() {
         assert!(Some(&read_all(&log, plan.first_offset)[..]) == expected, "batch {batch}, bit {bit}: {plan:?}");
     }
 }
+
+#[test]
+fn a_compacted_log_tells_a_moved_last_batch_from_a_copied_gap_after_a_crash() {
+    for (base_offset, is_flipped) in [(2, true), (10, true), (10, false)] {
+        let (disk, path, config) = (FaultyDisk::default(), tempdir(), LogConfig { compact: true, ..config() });
+        let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
+        let first = keyed_batch(0, 10);
+        log.append_as_follower(first.clone(), 5, 1_000).unwrap();
+        log.flush().unwrap();
+        dir.checkpoint([&log].into_iter()).unwrap();
+        log.append_as_follower([&i64::to_be_bytes(base_offset), &first[8..]].concat().into(), 5, 1_000).unwrap();
+        drop((log, dir));
+        if is_flipped {
+            flip_bit(&files(path.path(), ".log")[0], first.len() as u64 + 7, 6);
+        }
+        let (_dir, log) = open_first_partition(&disk, path.path(), config);
+        assert_eq!(log.first_implausible_offset(5).unwrap(), is_flipped.then_some(2), "at {base_offset}");
+    }
+}
+
+#[test]
+fn truncation_does_not_index_an_impossible_base_offset() {
+    for bit in [6, 7] {
+        let fixture = Fixture::new(10, false);
+        fixture.flip(8, 0, bit);
+        fixture.log.become_follower();
+        assert!(matches!(fixture.log.truncate_to(22), Err(StorageError::Corrupt { .. })), "bit {bit}");
+        assert_eq!(fixture.log.log_end_offset(), 2 * BATCHES as i64);
+    }
+}

@@ -18,7 +18,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::file_io::{remove_file, remove_records};
 use crate::log::PartitionLog;
-use crate::metadata_files::manifest;
+use crate::metadata_files::manifest::{LastSegment, Manifest};
 use crate::mutex::lock;
 use crate::segment::scan::scan;
 use crate::segment::{Segment, file_name, parse_file_offset};
@@ -40,12 +40,13 @@ impl PartitionLog {
             new.discard(disk)?;
             return Ok(false);
         };
+        let (start, end) = (segments[at].base_offset(), segments[at + old.len()].base_offset());
         let rewritten = Deletion::Rewritten { below, high_watermark: self.high_watermark().unwrap_or(i64::MAX) };
         let prepared = old.iter().try_for_each(|segment| segment.note_damage(segment.pin(disk))).and_then(|()| {
             removal::permit(&self.partition, rewritten)?;
             // The pass may never reach its own checkpoint.
             self.expect_gaps()?;
-            manifest::remove(disk, &self.dir)?;
+            Manifest::of(&segments, LastSegment::Active).releasing(start..end).save(disk, &self.dir)?;
             new.rename_indexes(disk, SWAP_SUFFIX)?;
             // This fsync is the last step whose failure can be rolled back. The next step renames the data file, and a
             // rename that reports failure may still have taken effect.
@@ -59,7 +60,6 @@ impl PartitionLog {
         // Until the swap completes, the files and the in-memory segment list disagree. If it fails midway, poison the
         // log, so that it rejects writes until a restart.
         self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
-        let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();
         replaced.push(Arc::new(new));
         replaced.extend_from_slice(&segments[at + old.len()..]);
@@ -67,7 +67,7 @@ impl PartitionLog {
             self.publish_segments(replaced);
             self.trim_tail_cache(end);
         });
-        manifest::write_flushed(disk, &self.dir, &self.segments());
+        self.update_manifest();
         for segment in old {
             if let Err(error) = self.delete_renamed_segment(segment) {
                 warn!(

@@ -7,6 +7,9 @@
 //! An invalid batch beyond those points is truncated if it can be a torn write (`torn_tail.rs`). Any other invalid batch
 //! is corruption: the log fails to open rather than lose acknowledged records. Recovered data is flushed before it is
 //! served.
+//!
+//! The other replicas follow a leader's log start offset and copy its gaps. So a replicated log opens only if some file
+//! accounts for the offsets that it lacks. Losing that evidence costs a repair, and never records.
 
 mod segment_loader;
 pub(crate) mod torn_tail;
@@ -21,6 +24,7 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::file_io::remove_file;
+use crate::metadata_files::copied_gaps;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
@@ -37,17 +41,58 @@ pub(crate) struct Checkpointed<'a> {
     pub(crate) clean: bool,
     /// Whether the machine may have lost power since the log was last written.
     pub(crate) has_rebooted: bool,
-    /// Records that a torn write is about to be removed.
+    /// Records that a torn write is about to be removed, or that the last segment may be missing.
     pub(crate) before_truncation: &'a dyn Fn(),
     pub(crate) recovery_point: i64,
     pub(crate) log_start_offset: i64,
     /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
     pub(crate) epochs_checksum: Option<u32>,
+    pub(crate) is_replicated: bool,
 }
 
 impl Checkpointed<'_> {
     fn matches_epochs(&self, epochs: &LeaderEpochs) -> bool {
         self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
+    }
+
+    /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose
+    /// timestamps records expire. Releases without the inventory had no manifests either.
+    fn is_unlisted(&self, base: i64, manifest: &Manifest) -> bool {
+        self.epochs_checksum.is_some() && !manifest.reaches(base)
+    }
+
+    /// Whether the producer snapshot at `end` is that of a roll, so that a further segment may have existed.
+    fn may_have_rolled(&self, disk: &dyn Disk, dir: &Path, end: i64) -> Result<bool, StorageError> {
+        let (mut producers, path) = (ProducerStates::new(0), snapshot_path(dir, end));
+        Ok(self.is_replicated
+            && producers.load_with_restart_point(disk, &path)?.is_none()
+            && producers.load(disk, &path)?)
+    }
+
+    /// Checks that a log without segments had no records.
+    fn check_empty(&self, dir: &Path, epochs: Option<&LeaderEpochs>) -> Result<(), StorageError> {
+        if self.recovery_point > self.log_start_offset.max(0) {
+            let reason = "its segments are missing".to_owned();
+            return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
+        }
+        if epochs.is_some_and(|epochs| epochs.starts_before(i64::MAX)) {
+            (self.before_truncation)();
+        }
+        Ok(())
+    }
+
+    /// Checks that the records before the `first` segment were deleted on purpose.
+    fn check_start(&self, disk: &dyn Disk, dir: &Path, first: i64, manifest: &Manifest) -> Result<(), StorageError> {
+        // Kafka and all releases cut the leader epochs before they remove a segment.
+        if !self.is_replicated
+            || first <= self.log_start_offset
+            || manifest.reaches(first)
+            || LeaderEpochs::open(disk, dir)?.is_some_and(|epochs| !epochs.starts_before(first))
+        {
+            return Ok(());
+        }
+        let reason = format!("its segments before offset {first} are missing");
+        Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason })
     }
 }
 
@@ -59,6 +104,7 @@ pub(crate) struct RecoveredLog {
     pub(crate) epochs: LeaderEpochs,
     pub(crate) producers: ProducerStates,
     pub(crate) has_dir: bool,
+    pub(crate) copied_gaps_end: i64,
     /// Bytes that recovery had to read because they follow the last restart point (a position from which recovery can
     /// resume).
     pub(crate) reread_bytes: u64,
@@ -75,6 +121,7 @@ impl RecoveredLog {
             epochs: LeaderEpochs::default(),
             producers: ProducerStates::new(limits.producers_per_log),
             has_dir,
+            copied_gaps_end: 0,
             reread_bytes: 0,
             is_sealed: false,
         }
@@ -108,13 +155,11 @@ pub(crate) fn open(
     let manifest = &Manifest::read(disk, dir)?;
     manifest.check_present(dir, &bases)?;
     let known_epochs = LeaderEpochs::open(disk, dir)?.filter(|epochs| checkpointed.matches_epochs(epochs));
-    let (Some(first), Some((active, older))) = (bases.first().copied(), bases.split_last()) else {
-        if checkpointed.recovery_point > start {
-            let reason = "its segments are missing".to_owned();
-            return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
-        }
+    let (Some(first), Some(active)) = (bases.first().copied(), bases.last()) else {
+        checkpointed.check_empty(dir, known_epochs.as_ref())?;
         return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, known_epochs)?, ..empty_log(true) });
     };
+    checkpointed.check_start(disk, dir, first, manifest)?;
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     let loader = SegmentLoader {
@@ -125,19 +170,24 @@ pub(crate) fn open(
         manifest,
         now_ms,
         next_base: None,
+        forbids_gap: false,
         recovery_point,
         epochs_known,
         has_rebooted,
         before_truncation,
     };
-    let mut segments = Vec::with_capacity(bases.len());
-    for (base, next) in older.iter().zip(&bases[1..]) {
-        let trusted = epochs_known && (checkpointed.clean || *next <= checkpointed.recovery_point);
-        let loader = SegmentLoader { next_base: Some(*next), ..loader };
-        segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
-    }
+    let mut segments = open_closed(&loader, &checkpointed, &bases, &mut epochs)?;
+    let is_clean = checkpointed.clean && !checkpointed.is_unlisted(*active, manifest);
     let (end, producers, reread_bytes, is_sealed) =
-        open_active(&loader, *active, checkpointed.clean, &mut segments, &mut epochs)?;
+        open_active(&loader, *active, is_clean, &mut segments, &mut epochs)?;
+    // Only the manifest would show that a segment is missing which is newer than the recovery point.
+    if manifest.is_empty()
+        && last_snapshot >= Some(end)
+        && reread_bytes > 0
+        && checkpointed.may_have_rolled(disk, dir, end)?
+    {
+        before_truncation();
+    }
     if end < start {
         let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
@@ -155,6 +205,7 @@ pub(crate) fn open(
         epochs,
         producers,
         has_dir: true,
+        copied_gaps_end: copied_gaps::read(disk, dir)?,
         reread_bytes,
         is_sealed,
     })
@@ -206,18 +257,27 @@ fn clear_epochs(disk: &dyn Disk, dir: &Path, stored: Option<LeaderEpochs>) -> Re
     Ok(epochs)
 }
 
-/// Opens a closed segment, rebuilding its indexes unless they can be trusted.
+/// Opens all segments but the last, rebuilding their indexes unless they can be trusted.
 fn open_closed(
     loader: &SegmentLoader<'_>,
-    base: i64,
-    trusted: bool,
+    checkpointed: &Checkpointed<'_>,
+    bases: &[i64],
     epochs: &mut LeaderEpochs,
-    older: &[Arc<Segment>],
-) -> Result<Arc<Segment>, StorageError> {
-    if trusted && let Some((segment, _)) = loader.open_trusted(base)? {
-        return Ok(segment);
+) -> Result<Vec<Arc<Segment>>, StorageError> {
+    let mut segments = Vec::with_capacity(bases.len());
+    for (base, next) in bases.iter().zip(&bases[1..]) {
+        let is_unlisted = checkpointed.is_unlisted(*next, loader.manifest);
+        let forbids_gap = is_unlisted && checkpointed.is_replicated && *next > checkpointed.log_start_offset;
+        let loader = SegmentLoader { next_base: Some(*next), forbids_gap, ..*loader };
+        let is_flushed = checkpointed.clean || *next <= checkpointed.recovery_point;
+        let is_trusted = loader.epochs_known && is_flushed && !is_unlisted;
+        if is_trusted && let Some((segment, _)) = loader.open_trusted(*base)? {
+            segments.push(segment);
+        } else {
+            segments.push(loader.rebuild(*base, epochs, &segments)?);
+        }
     }
-    loader.rebuild(base, epochs, older)
+    Ok(segments)
 }
 
 /// Recovers the active segment, starting at the last position known to be intact.

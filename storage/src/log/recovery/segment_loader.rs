@@ -28,6 +28,8 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) now_ms: i64,
     /// The base offset of the next segment; `None` for the active segment.
     pub(crate) next_base: Option<i64>,
+    /// Whether the segment's batches must reach `next_base`.
+    pub(crate) forbids_gap: bool,
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
     pub(crate) epochs_known: bool,
@@ -124,6 +126,9 @@ impl SegmentLoader<'_> {
         let from = segment.position_before(self.disk, i64::from(i32::MAX) + segment.base_offset())?;
         let mut end = segment.base_offset();
         let scan_end = scan(&*file, segment.path(), from..length, true, |batch, position| {
+            if !segment.can_hold(batch.last_offset()) {
+                return Err(format!("offset {} is out of range for the segment", batch.last_offset()));
+            }
             end = batch.next_offset();
             segment.set_last_position(position);
             Ok(())
@@ -151,8 +156,11 @@ impl SegmentLoader<'_> {
         if let Some(reason) = &scan_end.invalid {
             return Err(corrupt(reason.clone()));
         }
-        if let Some(next_base) = self.next_base.filter(|next_base| *next_base < end) {
+        if let Some(next_base) = self.next_base.filter(|next| *next < end) {
             return Err(corrupt(format!("it ends at offset {end}, but the next segment starts at {next_base}")));
+        }
+        if self.forbids_gap && self.next_base > Some(end) {
+            return Err(corrupt(format!("offset {end} is missing, and no intact segment-manifest accounts for that")));
         }
         if scanned.has_aborts {
             self.rebuild_txn_index(&segment, older)?;
@@ -264,7 +272,7 @@ impl SegmentLoader<'_> {
             if !segment.can_hold(batch.last_offset()) {
                 return Err(format!("offset {} is out of range for the segment", batch.last_offset()));
             }
-            end = batch.next_offset();
+            let previous_end = std::mem::replace(&mut end, batch.next_offset());
             // Rewrite the batch in case a failed fsync left its pages marked clean. Only the active segment needs this:
             // a closed segment was flushed successfully before the next segment was created.
             if self.next_base.is_none() && end > self.recovery_point {
@@ -272,7 +280,7 @@ impl SegmentLoader<'_> {
             }
             match self.next_base {
                 Some(_) => epochs.assign_if_newer(batch.partition_leader_epoch(), batch.base_offset()),
-                None => epochs.assign(batch.partition_leader_epoch(), batch.base_offset()),
+                None => epochs.assign_after_gap(previous_end, batch.partition_leader_epoch(), batch.base_offset()),
             };
             segment.publish(self.disk, BatchSummary::from_batch(batch), self.config.index_interval_bytes);
             match &mut producers {

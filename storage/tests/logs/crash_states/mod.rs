@@ -86,7 +86,7 @@ impl Scenario {
     fn open(&self) -> Result<(LogDir, PartitionLog), StorageError> {
         let limits = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
         let dir = LogDir::open(Arc::new(self.disk.clone()), Path::new(DATA), limits)?;
-        let log = dir.open_log(&partition(0), topic_id(1), self.config.clone())?;
+        let log = dir.open_replica(&partition(0), topic_id(1), self.config.clone(), true)?;
         Ok((dir, log))
     }
 

@@ -26,8 +26,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "recovery-trusts-the-index",
         file: "storage/src/log/recovery/mod.rs",
-        find: "let trusted = epochs_known && (checkpointed.clean ||",
-        replace: "let trusted = epochs_known && (true ||",
+        find: "let is_flushed = checkpointed.clean ||",
+        replace: "let is_flushed = true ||",
         package: "storage",
         target: "logs",
         test: "recovery::corruption_in_a_closed_segment_is_reported_and_never_truncated",

@@ -1,0 +1,118 @@
+//! A missing segment passes neither for retention nor for compaction, even if the segment manifest is lost too.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use fastrand::Rng;
+use protocol::records::BatchBuilder;
+use simdisk::SimDisk;
+use storage::{AppendOrigin, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
+use test_support::log_fixture::{config, partition, topic_id};
+
+const SEGMENTS: i64 = 4;
+const MANIFEST: &str = "/data/orders-0/segment-manifest";
+const EPOCHS: &str = "/data/orders-0/leader-epoch-checkpoint";
+const LOG_STARTS: &str = "/data/log-start-offset-checkpoint";
+
+fn open_dir(disk: &SimDisk) -> LogDir {
+    LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap()
+}
+
+fn open(dir: &LogDir, is_replicated: bool) -> Result<PartitionLog, StorageError> {
+    let config = LogConfig { segment_bytes: 100, compact: true, ..config() };
+    dir.open_replica(&partition(0), topic_id(1), config, is_replicated)
+}
+
+/// Leaves a cleanly closed log with one record in each segment.
+fn populate(start_offset: i64) -> SimDisk {
+    let disk = SimDisk::default();
+    let dir = open_dir(&disk);
+    let log = open(&dir, true).unwrap();
+    for _ in 0..SEGMENTS {
+        let mut batch = BatchBuilder::new(0);
+        batch.append(7, Some(b"key"), Some(b"value"), &[]);
+        log.append_as_leader(batch.build().freeze(), 0, AppendOrigin::Client, 7).unwrap();
+    }
+    log.advance_log_start_offset(start_offset, 7).unwrap();
+    log.close().unwrap();
+    dir.close_clean([&log].into_iter()).unwrap();
+    disk
+}
+
+fn segment(base_offset: i64) -> PathBuf {
+    format!("/data/orders-0/{base_offset:020}.log").into()
+}
+
+#[test]
+fn manifest_survives_a_power_loss_after_a_clean_shutdown() {
+    for seed in 0..50 {
+        let disk = populate(0);
+        disk.restart(&mut Rng::with_seed(seed));
+        disk.remove_file(&segment(0)).unwrap();
+        assert!(matches!(open(&open_dir(&disk), false), Err(StorageError::Corrupt { .. })), "seed {seed}");
+    }
+}
+
+#[test]
+fn replica_without_its_manifest_notices_a_missing_segment_until_the_loss_is_accepted() {
+    for (start_offset, missing, lost) in
+        [(0, 0, &[MANIFEST][..]), (0, 0, &[MANIFEST, EPOCHS]), (1, 1, &[MANIFEST]), (0, 2, &[MANIFEST])]
+    {
+        let disk = populate(start_offset);
+        lost.iter().map(PathBuf::from).chain([segment(missing)]).for_each(|path| disk.remove_file(&path).unwrap());
+        for _restart in 0..2 {
+            let dir = open_dir(&disk);
+            assert!(matches!(open(&dir, true), Err(StorageError::Corrupt { .. })), "segment {missing} and {lost:?}");
+            dir.trim_to_intact(&partition(0)).unwrap();
+        }
+        let dir = open_dir(&disk);
+        let log = dir.accept_loss(&partition(0), || open(&dir, true)).unwrap();
+        assert_eq!((log.segment_count() as i64, log.log_end_offset()), (SEGMENTS - start_offset - 1, SEGMENTS));
+    }
+}
+
+#[test]
+fn any_one_file_accounts_for_deleted_segments() {
+    for start_offset in [2, SEGMENTS] {
+        for lost in [[MANIFEST, EPOCHS], [MANIFEST, LOG_STARTS], [EPOCHS, LOG_STARTS]] {
+            let disk = populate(start_offset);
+            lost.iter().for_each(|path| disk.remove_file(Path::new(path)).unwrap());
+            for _restart in 0..2 {
+                assert_eq!(open(&open_dir(&disk), true).unwrap().log_start_offset(), start_offset, "{lost:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn replica_that_may_lack_its_last_segment_counts_as_truncated() {
+    for kept in [0, SEGMENTS - 1, SEGMENTS] {
+        let disk = populate(0);
+        let before_checkpoint = [MANIFEST, "/data/recovery-point-offset-checkpoint", "/data/.kafka_cleanshutdown"];
+        let final_snapshot = segment(SEGMENTS).with_extension("snapshot");
+        let lost = before_checkpoint.into_iter().map(PathBuf::from).chain([final_snapshot]);
+        lost.chain((kept..SEGMENTS).map(segment)).for_each(|path| disk.remove_file(&path).unwrap());
+        let dir = open_dir(&disk);
+        assert_eq!(open(&dir, true).unwrap().log_end_offset(), kept);
+        assert_eq!(dir.was_truncated(&partition(0)), kept < SEGMENTS, "{kept} segments are left");
+    }
+}
+
+#[test]
+fn new_replica_that_starts_late_opens_after_a_crash() {
+    let disk = SimDisk::default();
+    open(&open_dir(&disk), true).unwrap().reset_to(396).unwrap();
+    disk.restart(&mut Rng::with_seed(0));
+    assert_eq!(open(&open_dir(&disk), true).unwrap().log_start_offset(), 396);
+}
+
+#[test]
+fn zeroed_time_indexes_expire_nothing_without_the_manifest() {
+    for start_offset in [0, SEGMENTS - 1] {
+        let disk = populate(start_offset);
+        disk.remove_file(Path::new(MANIFEST)).unwrap();
+        disk.open(&segment(start_offset).with_extension("timeindex"), false).unwrap().write_at(&[0; 12], 0).unwrap();
+        let config = LogConfig { retention_ms: Some(5), delete: true, ..config() };
+        assert_eq!(open(&open_dir(&disk), false).unwrap().expired_end_offset(&config, 10), start_offset);
+    }
+}
