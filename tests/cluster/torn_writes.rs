@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use protocol::records::batches;
+
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, until_logged, until_state};
 use crate::workload::segments::segment_paths;
 
@@ -38,4 +40,15 @@ async fn flipped_bit_beyond_the_recovery_point_is_repaired_from_the_intact_repli
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_that_truncated_what_looks_like_a_torn_write_is_not_trusted() {
     assert_intact_replica_wins(|segment| segment.truncate(5 * RECORD_BYTES)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_whose_last_batch_has_a_wrong_offset_or_epoch_is_not_elected() {
+    for field_byte in [6, 14] {
+        assert_intact_replica_wins(|segment| {
+            let last_start = segment.len() - batches(segment).last().unwrap().unwrap().size_bytes();
+            segment[last_start + field_byte] ^= 1;
+        })
+        .await;
+    }
 }

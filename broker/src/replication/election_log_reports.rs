@@ -142,8 +142,11 @@ impl LogReporter {
             (Some(RepairStage::Unreported), _) if state.replicas.len() > 1 => return None,
             (Some(RepairStage::Unreported), _) => (LogSummary::default(), true),
             (None, Some(partition)) => {
-                let log = partition.log_summary(state.leader_epoch, problems.implausible.get(&key).copied())?;
-                (log, partition.is_offline() || !partition.meets_durability())
+                let implausible_from = problems.implausible.get(&key).copied();
+                let log = partition.log_summary(state.leader_epoch, implausible_from)?;
+                // No follower could reach the end of this log, so none could ever take over from it.
+                let defers = implausible_from.is_some() && has_other_electable(state, cluster.node_id());
+                (log, defers || partition.is_offline() || !partition.meets_durability())
             }
             // The log is not open. If this is the partition's only replica, report an empty log, because a sole replica
             // without files is not opened until it leads. Otherwise send no report yet.
@@ -156,6 +159,12 @@ impl LogReporter {
         let has_waited = self.active_since.is_some_and(|since| since.elapsed() >= wait);
         Some(LogReport { broker_id, log, is_damaged, has_waited })
     }
+}
+
+/// Whether another replica should have all committed records, and has reported no damage.
+fn has_other_electable(state: &PartitionState, node_id: i32) -> bool {
+    let is_intact = |id| state.log_election.report_of(id).is_none_or(|report| !report.is_damaged);
+    state.electable_replicas().any(|id| id != node_id && is_intact(id))
 }
 
 fn log_reason(partition: &str, reason: &LeaderlessReason) {
