@@ -1,5 +1,7 @@
 //! An acknowledged DeleteRecords or tombstone stays in effect, whichever replica leads later.
 
+use std::fs;
+
 use client::{Acks, OutgoingRecord, Producer};
 use protocol::ErrorCode;
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
@@ -9,6 +11,8 @@ use test_support::supervisor::{Supervisor, request};
 use test_support::topics::current_record_of_size;
 
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, until_state};
+use crate::runbook;
+use crate::workload::segments::segment_paths;
 
 /// Inside the first segment, so that only the checkpoints record the deletion.
 const START: i64 = 5;
@@ -112,6 +116,8 @@ async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
     };
     send(&nodes, "deleted", Some(10)).await;
     nodes.node(3).stop();
+    let (data_dir, old_copy) = (nodes.node(3).data_dir.clone(), nodes.root().join("old-copy"));
+    runbook::copy(&data_dir, &old_copy);
     until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
     send(&nodes, "deleted", None).await;
     for _ in 0..4 {
@@ -125,4 +131,16 @@ async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
         compact(&mut nodes).await;
     }
     assert!(!has_key(&nodes).await);
+
+    // The tombstone is gone when node 3 gets the old value back.
+    nodes.node(3).stop();
+    fs::remove_dir_all(&data_dir).unwrap();
+    fs::rename(&old_copy, &data_dir).unwrap();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
+    nodes.node(3).start();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 3).await;
+    nodes.node(3).stop();
+    for segment in segment_paths(&data_dir.join(format!("{TOPIC}-0"))) {
+        assert!(!String::from_utf8_lossy(&fs::read(segment).unwrap()).contains("deleted"), "the key is back");
+    }
 }

@@ -14,7 +14,7 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic, Part
 use protocol::messages::{FetchRequest, FetchResponse};
 use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::BrokerIncarnation;
+use state::cluster::{BrokerIncarnation, MetadataVersion};
 use state::replica::{EpochEnd, LeaderResponse};
 use storage::AppendError;
 use tokio::sync::watch;
@@ -373,13 +373,25 @@ impl ReplicaFetcher {
         &mut self,
         FetchedPartition { partition, position, batches, .. }: &mut FetchedPartition,
     ) -> bool {
+        // The append would stop at such a batch, and the next fetch would return it at once.
+        let first = protocol::records::batches(batches).next().and_then(Result::ok);
+        if first.is_some_and(|first| first.partition_leader_epoch() > position.fetch.leader_epoch) {
+            return false;
+        }
         let mut is_gap_confirmed = false;
         loop {
             let expects_gaps = || is_gap_confirmed || partition.log().expects_gaps();
             let gap = match confirmed_prefix(batches, position.fetch.offset, expects_gaps) {
                 Confirmed::Bytes(confirmed_bytes) => {
                     batches.truncate(confirmed_bytes);
-                    return true;
+                    // Earlier metadata versions have no repairs.
+                    let may_miss_tombstones =
+                        partition.may_miss_tombstones(self.source, batches, position.fetch.offset)
+                            && self.cluster.image().metadata_version() >= MetadataVersion::V2;
+                    if may_miss_tombstones {
+                        self.cluster.partitions().report_missed_tombstones(partition);
+                    }
+                    return !may_miss_tombstones;
                 }
                 Confirmed::NotBeforeGap(gap) => gap,
             };

@@ -4,38 +4,12 @@
 //! records, even if it later becomes the leader. A broker's own defaults count only as far as most replicas share them
 //! (`retention_defaults.rs`).
 
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-
-use state::cluster::PartitionState;
 use storage::{LogConfig, StorageError};
 
 use crate::clock::wall_ms;
 use crate::partition::{Partition, Trim};
 
-/// How far all replicas of a partition are known to have fetched.
-#[derive(Default)]
-pub(in crate::partition) struct FullReplication {
-    is_isr_full: AtomicBool,
-    /// A high watermark from when the ISR was full.
-    end_offset: AtomicI64,
-}
-
 impl Partition {
-    pub(in crate::partition) fn note_isr(&self, state: &PartitionState) {
-        self.note_replicas(&state.replicas);
-        self.full_replication.is_isr_full.store(state.isr.len() == state.replicas.len(), Ordering::Release);
-    }
-
-    /// The offset from which compaction must keep tombstones and transaction markers. A replica that missed them would keep
-    /// the deleted keys, and commit the aborted records with the producer's next marker.
-    pub(in crate::partition) fn fully_replicated_end_offset(&self) -> i64 {
-        let (high_watermark, state) = (self.high_watermark(), &self.full_replication);
-        if !self.is_replicated() || state.is_isr_full.load(Ordering::Acquire) {
-            state.end_offset.store(high_watermark, Ordering::Release);
-        }
-        state.end_offset.load(Ordering::Acquire)
-    }
-
     /// Removes the segments that exceed the topic's retention, or its local retention. With a backup, it keeps those
     /// that are not in a restore point or in tiered storage yet. Blocks on the disk.
     pub(super) fn apply_retention(&self) -> Result<usize, StorageError> {

@@ -92,7 +92,7 @@ impl Partitions {
 }
 
 impl Partition {
-    pub(super) fn note_replicas(&self, replicas: &[i32]) {
+    pub(in crate::partition) fn note_replicas(&self, replicas: &[i32]) {
         replicas.clone_into(&mut lock(&self.replicas));
     }
 

@@ -18,7 +18,7 @@ use tracing::{error, info, warn};
 use crate::disk_pool::{self, WriterClass};
 use crate::instruments::REPAIRED_REPLICAS;
 use crate::mutex::lock;
-use crate::partition::{LocalDir, PartitionKey, Partitions, RepairStage};
+use crate::partition::{LocalDir, Partition, PartitionKey, Partitions, RepairStage};
 
 /// The most logs whose files one call of `check_files` checks.
 const FILE_CHECKS_MAX: usize = 1_000;
@@ -71,6 +71,17 @@ impl Partitions {
             }
         }
         self.replication_queues().request_repair();
+    }
+
+    /// Has a compacted log fetched again from its start, in the same way as a corrupt one.
+    pub(crate) fn report_missed_tombstones(&self, partition: &Partition) {
+        if lock(&self.repairs.corrupt).insert(partition.key()) {
+            warn!(
+                %partition,
+                "replica may lack tombstones that the leader has removed; it will be fetched again from the start"
+            );
+            self.replication_queues().request_repair();
+        }
     }
 
     /// The open replicas that were reported as corrupt.

@@ -205,7 +205,14 @@ impl Partition {
             log.end = offset.clamp(log.start, log.end);
             log.last_epoch = self.log().epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
         }
-        has_stopped_writing.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
+        let mut summary = log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch));
+        // Leave out the epochs of the compacted part, because a wrong one would make a complete log look diverged.
+        let known_from = self.log().gaps_end_offset().min(log.end - 1);
+        summary.epochs.drain(..summary.epochs.partition_point(|entry| entry.start <= known_from).saturating_sub(1));
+        if let Some(first) = summary.epochs.first_mut() {
+            first.start = first.start.max(known_from);
+        }
+        has_stopped_writing.then_some(summary)
     }
 
     /// Recovers records that the leader cannot provide: appends the next batches from this replica's old, damaged log,

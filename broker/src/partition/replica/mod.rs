@@ -13,3 +13,4 @@ pub(super) mod replication_queues;
 #[cfg(test)]
 pub(super) mod replication_tests;
 pub(super) mod role;
+pub(super) mod tombstones;

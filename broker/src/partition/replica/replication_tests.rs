@@ -454,3 +454,34 @@ async fn acknowledged_records_survive_repeated_leader_changes() {
         assert!(acknowledged > 10, "seed {seed}: {acknowledged}");
     }
 }
+
+fn batch_at(offset: i64, leader_epoch: i32) -> Bytes {
+    let mut batch = BatchBuilder::new(offset).leader_epoch(leader_epoch);
+    batch.append(0, Some(b"key"), Some(b"value"), &[]);
+    batch.build().freeze()
+}
+
+#[tokio::test]
+async fn log_summary_claims_no_epoch_for_offsets_that_were_compacted() {
+    let brokers = TestCluster::start(&[("cleanup.policy", "compact")]);
+    let follower = brokers.partition(2);
+    // Nothing shows in which epoch offsets 1 to 4 were written.
+    for (offset, epoch) in [(0, 0), (5, 2), (6, 3)] {
+        follower.log().append_as_follower(batch_at(offset, epoch), epoch, 0).unwrap();
+    }
+    let epochs = follower.log_summary(0, None).unwrap().epochs;
+    assert_eq!(epochs.iter().map(|entry| (entry.epoch, entry.start)).collect::<Vec<_>>(), [(2, 5), (3, 6)]);
+}
+
+#[tokio::test]
+async fn new_replica_takes_compacted_records_from_one_leader_only() {
+    let brokers = TestCluster::start(&[("cleanup.policy", "compact")]);
+    let follower = brokers.partition(3);
+    follower.note_isr(&PartitionState { isr: vec![1, 2], adding: vec![3], ..brokers.state().clone() });
+    assert!(!follower.may_miss_tombstones(1, &batch_at(2, 0), 0));
+    assert!(!follower.may_miss_tombstones(1, &batch_at(5, 0), 3));
+    assert!(!follower.may_miss_tombstones(2, &batch_at(6, 0), 6), "nothing was removed here");
+    assert!(follower.may_miss_tombstones(2, &batch_at(9, 0), 7));
+    follower.note_isr(brokers.state());
+    assert!(!follower.may_miss_tombstones(2, &batch_at(9, 0), 7), "tombstones wait for a replica that was in sync");
+}

@@ -1,0 +1,67 @@
+//! Keeps a replica from missing a tombstone or a transaction marker. It would keep the deleted key, or commit the aborted
+//! records with the producer's next marker.
+//!
+//! Compaction removes those records only while every replica is in sync. That does not cover a replica that is new, or has had
+//! them and lost them, as when its volume is restored. Such a replica takes compacted records only from the leader that gave it
+//! all its others, because each replica compacts at its own pace.
+
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+
+use protocol::records::{Batch, batches};
+use state::cluster::{Loss, NO_LEADER, PartitionState};
+use storage::PartitionLog;
+
+use crate::clock::wall_ms;
+use crate::partition::Partition;
+
+pub(in crate::partition) struct TombstoneGuard {
+    is_isr_full: AtomicBool,
+    /// Whether other replicas may have removed tombstones that lie beyond the end of this log.
+    is_exposed: AtomicBool,
+    /// The leader from which the whole log came.
+    only_source: AtomicI32,
+}
+
+impl TombstoneGuard {
+    pub(in crate::partition) fn new(log: &PartitionLog) -> TombstoneGuard {
+        // The controller may not know of a rollback, but only one to a log as old as this can matter.
+        let is_old = log.last_write_ms().is_none_or(|ms| wall_ms().abs_diff(ms) > log.config().delete_retention_ms);
+        TombstoneGuard { is_isr_full: false.into(), is_exposed: is_old.into(), only_source: NO_LEADER.into() }
+    }
+}
+
+impl Partition {
+    pub(in crate::partition) fn note_isr(&self, state: &PartitionState) {
+        self.note_replicas(&state.replicas);
+        let (guard, node_id) = (&self.tombstones, self.shared.replication_queues.node_id);
+        guard.is_isr_full.store(state.isr.len() == state.replicas.len(), Ordering::Release);
+        if state.isr.contains(&node_id) {
+            guard.is_exposed.store(false, Ordering::Release);
+        } else if state.log_election.loss_of(node_id) > Some(Loss::Unflushed) || state.adding.contains(&node_id) {
+            guard.is_exposed.store(true, Ordering::Release);
+        }
+    }
+
+    /// The offset from which compaction must keep tombstones and transaction markers.
+    pub(in crate::partition) fn fully_replicated_end_offset(&self) -> i64 {
+        let high_watermark = self.high_watermark();
+        if !self.is_replicated() || self.tombstones.is_isr_full.load(Ordering::Acquire) { high_watermark } else { 0 }
+    }
+
+    /// Whether the `bytes` that `leader` has from `fetch_offset` on may lack a tombstone or marker for a record in this log.
+    /// Otherwise the caller appends them.
+    pub(crate) fn may_miss_tombstones(&self, leader: i32, bytes: &[u8], mut fetch_offset: i64) -> bool {
+        let guard = &self.tombstones;
+        if bytes.is_empty() || !guard.is_exposed.load(Ordering::Acquire) {
+            return false;
+        }
+        let is_only_source =
+            fetch_offset <= self.log().log_start_offset() || guard.only_source.load(Ordering::Acquire) == leader;
+        guard.only_source.store(if is_only_source { leader } else { NO_LEADER }, Ordering::Release);
+        let is_compacted = |batch: Batch<'_>| {
+            let first_offset = std::mem::replace(&mut fetch_offset, batch.next_offset());
+            batch.next_offset().saturating_sub(first_offset) > i64::from(batch.record_count())
+        };
+        !is_only_source && batches(bytes).map_while(Result::ok).any(is_compacted)
+    }
+}
