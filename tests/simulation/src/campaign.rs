@@ -9,11 +9,18 @@ use test_support::fake_s3::FakeS3;
 
 const USAGE: &str = "usage: simulation --seed SEED [--log LEVEL | --quiet]
        simulation --seeds FIRST..END [--seconds LIMIT] [--jobs COUNT] [--first-failure]";
-/// Selects some of the bugs in a build of `cargo xtask mutants simulated`.
+/// Selects one of the bugs in a build of `cargo xtask mutants simulated`.
 const MUTANT_VARIABLE: &str = "SIMULATED_MUTANT";
+/// Makes the C library's allocator keep its memory, in huge pages, because each of its system calls is trapped.
+const ALLOCATOR_TUNING: &str = "glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=200:glibc.malloc.mxfast=0:\
+                                glibc.malloc.top_pad=67108864:glibc.malloc.mmap_threshold=33554432";
 pub(crate) const UNSUPPORTED: &str = "the simulation needs";
 /// The start of the line by which a seed reports success. Its simulated and its processor time follow, in seconds.
 pub(crate) const PASSED: &str = "passed:";
+/// Takes its place if the faults have destroyed every replica after all, so that the final checks were impossible.
+pub(crate) const ABANDONED: &str = "abandoned:";
+/// The start of the line that a mutant prints where it would change what the code does.
+pub(crate) const REACHED: &str = "mutant reached: ";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
@@ -69,6 +76,7 @@ impl Options {
 struct Progress {
     started: u64,
     passed: u64,
+    abandoned: u64,
     failed: Vec<u64>,
     simulated_s: f64,
     processor_s: f64,
@@ -85,10 +93,12 @@ pub(crate) fn run(options: &Options) -> ExitCode {
             scope.spawn(|| work(options, started, &progress));
         }
     });
-    let Progress { passed, failed, simulated_s, processor_s, .. } = progress.into_inner().expect("no worker panics");
+    let Progress { passed, abandoned, failed, simulated_s, processor_s, .. } =
+        progress.into_inner().expect("no worker panics");
     let (minutes, speed) = (simulated_s / 60.0, simulated_s / processor_s.max(f64::MIN_POSITIVE));
     println!(
-        "{passed} seeds passed: {minutes:.0} cluster-minutes in {processor_s:.0} CPU-seconds, {speed:.0} per CPU-minute"
+        "{passed} seeds passed, {abandoned} abandoned: {minutes:.0} cluster-minutes in {processor_s:.0} CPU-seconds, \
+         {speed:.0} per CPU-minute"
     );
     let Some(first) = failed.iter().min() else { return ExitCode::SUCCESS };
     println!("{} seeds failed; `cargo xtask simulate --seed {first}` replays the first with a trace", failed.len());
@@ -110,12 +120,14 @@ fn work(options: &Options, started: Instant, progress: &Mutex<Progress>) {
         };
         let output = child(seed).arg("--quiet").output().expect("cannot start a seed");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().to_owned();
-        let mut progress = lock();
-        let times = text.strip_prefix(PASSED).filter(|_| output.status.success());
+        let (reached, lines): (Vec<_>, Vec<_>) = text.lines().partition(|line| line.starts_with(REACHED));
+        let (text, mut progress) = (lines.join("\n"), lock());
+        reached.iter().for_each(|line| println!("{line}"));
+        let times = text.strip_prefix(PASSED).or(text.strip_prefix(ABANDONED)).filter(|_| output.status.success());
         let mut times = times.into_iter().flat_map(str::split_whitespace).filter_map(|word| word.parse::<f64>().ok());
         if let (Some(simulated_s), Some(processor_s)) = (times.next(), times.next()) {
             println!("seed {seed} {text}");
-            progress.passed += 1;
+            *if text.starts_with(PASSED) { &mut progress.passed } else { &mut progress.abandoned } += 1;
             progress.simulated_s += simulated_s;
             progress.processor_s += processor_s;
         } else {
@@ -130,6 +142,7 @@ fn child(seed: u64) -> Command {
     // Unlike the program's path, this stays the same program if a build replaces it during a campaign.
     let mut command = Command::new("/proc/self/exe");
     command.env_clear().envs(std::env::var_os(MUTANT_VARIABLE).map(|name| (MUTANT_VARIABLE, name)));
+    command.env("GLIBC_TUNABLES", ALLOCATOR_TUNING);
     command.envs(FakeS3::ENVIRONMENT).stdin(Stdio::null()).args(["--child", "--seed", &seed.to_string()]);
     command
 }

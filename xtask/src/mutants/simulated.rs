@@ -1,11 +1,14 @@
 //! `cargo xtask mutants simulated`: counts the seeds that the cluster simulation needs to find each known bug.
 //!
-//! An optimized build takes minutes, so one build has all mutants, and a variable selects some when it runs. A seed takes
-//! seconds, so each runs once with all mutants that are still at large, and a failure is then narrowed down to one.
+//! An optimized build takes minutes, so one build has all mutants, and a variable selects one when it runs. Each seed first
+//! runs with none, which is an ordinary campaign and shows the mutants that it reaches. It is then repeated with each of those
+//! that is still at large. They cannot share a run, because each changes the schedule.
 
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::catalog::simulated::{MUTANTS, SimulatedMutant};
 use super::worktree_copy::WorkTreeCopy;
@@ -13,6 +16,7 @@ use crate::{paths, process};
 
 const USAGE: &str = "usage: cargo xtask mutants simulated [--seeds COUNT] [NAME...]";
 const VARIABLE: &str = "SIMULATED_MUTANT";
+const REACHED: &str = "mutant reached: ";
 const DEFAULT_SEED_COUNT: u64 = 500;
 
 pub(super) fn run(args: &[String]) -> Result<(), String> {
@@ -28,26 +32,25 @@ pub(super) fn run(args: &[String]) -> Result<(), String> {
     }
     let scratch = paths::target().join("mutants/simulated");
     build(&scratch)?;
-    let search = Search { program: scratch.join("build/fast/simulation") };
-    let (mut remaining, mut next_seed) = (selected.clone(), 0);
-    while !remaining.is_empty()
-        && let Some((seed, reason)) = search.first_failure(&remaining, next_seed..seed_count)?
-    {
-        match search.find_culprit(&remaining, seed)? {
-            Some((name, reason)) => {
-                println!("{name:<36} {:>4} seeds  {reason:.160}", seed + 1);
-                remaining.retain(|other| *other != name);
-                // The same seed may catch another mutant.
-                next_seed = seed;
-            }
-            None => {
-                println!("seed {seed} fails, without a mutant or only with several: {reason:.160}");
-                next_seed = seed + 1;
-            }
-        }
+    let remaining = Mutex::new(selected.iter().map(|name| (*name, 0)).collect());
+    let search = Search {
+        program: scratch.join("build/fast/simulation"),
+        next_seed: AtomicU64::new(0),
+        has_failed: AtomicBool::new(false),
+        remaining,
+    };
+    std::thread::scope(|scope| {
+        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(|| search.work(seed_count))).collect();
+        workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
+    })?;
+    let remaining = search.remaining.into_inner().expect("no worker panics");
+    for (name, reached) in &remaining {
+        println!("{name:<36} SURVIVED {seed_count} seeds, of which {reached} reached it");
     }
-    remaining.iter().for_each(|name| println!("{name:<36} SURVIVED {seed_count} seeds"));
-    if remaining.is_empty() {
+    if search.has_failed.into_inner() {
+        Err("mutants: the simulation fails without a mutant".to_owned())
+    } else if remaining.is_empty() {
         Ok(())
     } else {
         Err(format!("mutants: {} of {} are not caught", remaining.len(), selected.len()))
@@ -57,9 +60,11 @@ pub(super) fn run(args: &[String]) -> Result<(), String> {
 fn build(scratch: &Path) -> Result<(), String> {
     let mutate = |file: &str, content: Vec<u8>| {
         MUTANTS.iter().filter(|mutant| mutant.file == file).fold(content, |content, mutant| {
+            let name = mutant.name;
             let is_selected = format!(
-                "std::env::var({VARIABLE:?}).is_ok_and(|all| all.split(',').any(|name| name == {:?}))",
-                mutant.name
+                "std::convert::identity({{ static IS_SELECTED: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| \
+                 std::env::var({VARIABLE:?}).is_ok_and(|name| {{ eprintln!(\"{REACHED}{name}\"); name == {name:?} }})); \
+                 *IS_SELECTED }})"
             );
             String::from_utf8_lossy(&content)
                 .replacen(mutant.find, &mutant.replace.replace("MUTATED", &is_selected), 1)
@@ -78,39 +83,54 @@ fn build(scratch: &Path) -> Result<(), String> {
 
 struct Search {
     program: PathBuf,
+    next_seed: AtomicU64,
+    /// Whether a seed has failed without a mutant.
+    has_failed: AtomicBool,
+    /// The mutants that are still at large, and how many seeds have reached each.
+    remaining: Mutex<BTreeMap<&'static str, u64>>,
+}
+
+struct Outcome {
+    failure: Option<String>,
+    reached: BTreeSet<String>,
 }
 
 impl Search {
-    /// Returns one of `names` with which alone `seed` fails, and why. It has failed with all of them.
-    fn find_culprit<'a>(&self, names: &[&'a str], seed: u64) -> Result<Option<(&'a str, String)>, String> {
-        let failure =
-            |names: &[&str]| Ok::<_, String>(self.first_failure(names, seed..seed + 1)?.map(|(_, reason)| reason));
-        let mut suspects = names;
-        while suspects.len() > 1 {
-            let (first, second) = suspects.split_at(suspects.len() / 2);
-            suspects = if failure(first)?.is_some() { first } else { second };
+    fn work(&self, seed_count: u64) -> Result<(), String> {
+        let remaining = || self.remaining.lock().expect("no worker panics");
+        loop {
+            let seed = self.next_seed.fetch_add(1, Ordering::Relaxed);
+            if seed >= seed_count || remaining().is_empty() {
+                return Ok(());
+            }
+            let Outcome { failure, reached } = self.run("", seed)?;
+            if let Some(reason) = failure {
+                println!("seed {seed} fails without a mutant: {reason:.200}");
+                self.has_failed.store(true, Ordering::Relaxed);
+                continue;
+            }
+            for name in reached.iter().map(String::as_str) {
+                let is_at_large = remaining().get_mut(name).map(|count| *count += 1).is_some();
+                if is_at_large
+                    && let Some(reason) = self.run(name, seed)?.failure
+                    && let Some(count) = remaining().remove(name)
+                {
+                    println!("{name:<36} {:>4} seeds, of which {count} reached it: {reason:.160}", seed + 1);
+                }
+            }
         }
-        let Some(reason) = failure(suspects)? else { return Ok(None) };
-        Ok(failure(&[])?.is_none().then_some((suspects[0], reason)))
     }
 
-    /// Returns the lowest of `seeds` that fails with these mutants, and why.
-    fn first_failure(&self, names: &[&str], seeds: Range<u64>) -> Result<Option<(u64, String)>, String> {
-        if seeds.is_empty() {
-            return Ok(None);
-        }
+    fn run(&self, name: &str, seed: u64) -> Result<Outcome, String> {
         let mut command = Command::new(&self.program);
-        command.args(["--seeds", &format!("{seeds:?}"), "--first-failure"]).env(VARIABLE, names.join(","));
+        command.args(["--seed", &seed.to_string(), "--quiet"]).env(VARIABLE, name);
         let output =
             command.stderr(Stdio::inherit()).output().map_err(|e| format!("{}: {e}", self.program.display()))?;
-        let failure = |line: &str| {
-            let (seed, reason) =
-                line.strip_prefix("seed ")?.split_once(' ').filter(|(_, rest)| !rest.starts_with("passed"))?;
-            Some((seed.parse().ok()?, reason.to_owned()))
+        let text = String::from_utf8_lossy(&output.stdout);
+        let Some(result) = text.lines().find_map(|line| line.strip_prefix(&format!("seed {seed} "))) else {
+            return Err(format!("the simulation ended with {}", output.status));
         };
-        match String::from_utf8_lossy(&output.stdout).lines().filter_map(failure).min() {
-            None if !output.status.success() => Err(format!("the simulation ended with {}", output.status)),
-            found => Ok(found),
-        }
+        let reached = text.lines().filter_map(|line| line.strip_prefix(REACHED)).map(str::to_owned).collect();
+        Ok(Outcome { failure: (!output.status.success()).then(|| result.to_owned()), reached })
     }
 }

@@ -68,6 +68,16 @@ pub fn forbid_output(text: &'static str) {
     with_kernel(|kernel| kernel.forbidden_text = Some(text));
 }
 
+/// Prints every line that starts with `prefix`, even without a trace, and keeps it out of its process's output.
+pub fn forward_output(prefix: &'static str) {
+    with_kernel(|kernel| kernel.forwarded_prefix = Some(prefix));
+}
+
+/// Where the last write to a file began. Call this inside [`Machine::tamper`].
+pub fn last_write_position(path: &Path) -> Option<u64> {
+    with_kernel(|kernel| kernel.status(libc::AT_FDCWD, path).ok().map(|status| status.inode.last_write_position))
+}
+
 /// A machine, with its own address, clock and volumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Machine(usize);

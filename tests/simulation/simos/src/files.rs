@@ -190,6 +190,7 @@ impl Kernel {
         let end = start + count as u64;
         file.write_at(&bytes[..count], start)?;
         self.touch(volume, inode);
+        self.volumes[volume].inodes.entry(inode).or_default().last_write_position = start;
         self.file(fd)?.position = position.map_or(end, |_| cursor);
         for (address, map) in self.mappings.iter().filter(|(_, map)| (map.volume, map.inode) == (volume, inode)) {
             let (from, to) = (start.max(map.position), end.min(map.position + map.length as u64));

@@ -51,6 +51,7 @@ pub(crate) struct Kernel {
     pub(crate) call_count: u64,
     /// Text that no process may print.
     pub(crate) forbidden_text: Option<&'static str>,
+    pub(crate) forwarded_prefix: Option<&'static str>,
     events: BinaryHeap<Reverse<(Time, u64, Event)>>,
     event_count: u64,
     prints_trace: bool,
@@ -157,6 +158,7 @@ impl Kernel {
             fingerprint: 0,
             call_count: 0,
             forbidden_text: None,
+            forwarded_prefix: None,
             events: BinaryHeap::new(),
             event_count: 0,
             prints_trace,
@@ -198,6 +200,7 @@ impl Kernel {
         // Nothing that the closed sockets have queued is sent.
         self.objects.remove_sockets_of(machine);
         self.machines[machine].booted_at = None;
+        self.probe_vanished_peers();
         for volume in &self.machines[machine].volumes {
             self.volumes[*volume].lose_power(&mut self.random);
         }
@@ -308,6 +311,9 @@ impl Kernel {
 
     /// Records what the running process prints. That takes no time, so more logging does not change the run.
     pub(crate) fn print(&mut self, bytes: &[u8]) {
+        if self.forwarded_prefix.is_some_and(|prefix| bytes.starts_with(prefix.as_bytes())) {
+            return print_for_real(bytes);
+        }
         let (now, prints_trace) = (self.now, self.prints_trace);
         let process = self.process();
         process.output.extend_from_slice(bytes);

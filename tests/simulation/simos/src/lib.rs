@@ -21,7 +21,10 @@ mod syscalls;
 mod threads;
 mod volume;
 
-pub use control::{Machine, Process, Summary, call_count, elapsed, fail, forbid_output, run, skip_time};
+pub use control::{
+    Machine, Process, Summary, call_count, elapsed, fail, forbid_output, forward_output, last_write_position, run,
+    skip_time,
+};
 pub use cpu::check_support;
 pub use kernel::{Exit, Trigger};
 pub use network::Link;

@@ -69,6 +69,7 @@ pub(crate) struct Socket {
     pub(crate) remote: SocketAddrV4,
     pub(crate) peer: Option<ObjectId>,
     pub(crate) received: VecDeque<u8>,
+    pub(crate) receive_buffer_bytes: usize,
     pub(crate) has_received_finish: bool,
     pub(crate) has_sent_finish: bool,
     /// The error that the next call reports.
@@ -77,6 +78,7 @@ pub(crate) struct Socket {
     /// Whether a write has found the window full since the peer last read.
     pub(crate) is_full: bool,
     pub(crate) timeout: Time,
+    pub(crate) has_keepalive: bool,
     unsent: VecDeque<Segment>,
     /// Since when the oldest segment has been retransmitted.
     stalled_since: Option<Time>,
@@ -93,12 +95,14 @@ impl Socket {
             remote: unbound,
             peer: None,
             received: VecDeque::new(),
+            receive_buffer_bytes: usize::MAX,
             has_received_finish: false,
             has_sent_finish: false,
             error: None,
             unsent_bytes: 0,
             is_full: false,
             timeout: DEFAULT_TIMEOUT,
+            has_keepalive: false,
             unsent: VecDeque::new(),
             stalled_since: None,
             is_closed: false,
@@ -148,6 +152,20 @@ impl Kernel {
         socket.unsent.push_back(segment);
         if socket.unsent.len() == 1 {
             self.schedule_transmission(id);
+        }
+    }
+
+    /// Lets the connections with keepalives find out that their peers have vanished.
+    pub(crate) fn probe_vanished_peers(&mut self) {
+        let entries = &self.objects.entries;
+        let is_orphan = |socket: &Socket| {
+            let is_gone = socket.peer.is_some_and(|peer| !entries.contains_key(&peer));
+            is_gone && socket.has_keepalive && matches!(socket.state, State::Connected) && !socket.has_received_finish
+        };
+        let orphans =
+            entries.iter().filter(|(_, entry)| matches!(&entry.object, Object::Socket(socket) if is_orphan(socket)));
+        for id in orphans.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.enqueue(id, Segment::Data(Vec::new()));
         }
     }
 

@@ -123,8 +123,13 @@ impl Kernel {
     /// Other options only tune the protocol, or send keepalives, without which a dead peer is noticed later.
     pub(crate) fn set_socket_option(&mut self, call: &Call) -> Outcome {
         let (_, socket) = self.open_socket(call.int(0))?;
-        if (call.int(1), call.int(2)) == (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT) {
-            socket.timeout = u64::from(call.address(3).read::<u32>()) * MILLISECOND;
+        let value = || call.address(3).read::<u32>();
+        match (call.int(1), call.int(2)) {
+            (libc::IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => socket.timeout = u64::from(value()) * MILLISECOND,
+            // By default, the first probe comes after two hours.
+            (libc::IPPROTO_TCP, libc::TCP_KEEPIDLE) => socket.has_keepalive = true,
+            (libc::SOL_SOCKET, libc::SO_RCVBUF) => socket.receive_buffer_bytes = value() as usize,
+            _ => {}
         }
         Ok(0)
     }
@@ -152,8 +157,10 @@ impl Kernel {
 
     pub(crate) fn send(&mut self, fd: c_int, bytes: &[u8]) -> Outcome {
         let peer = self.open_socket(fd)?.1.peer;
-        let unread_bytes = peer.and_then(|peer| self.objects.socket(peer)).map_or(0, |peer| peer.received.len());
-        let window_bytes = self.network.window_bytes;
+        let peer = peer.and_then(|peer| self.objects.socket(peer));
+        // A closed socket takes no more than it did while it was open.
+        let (unread_bytes, buffer_bytes) = peer.map_or((0, 1), |peer| (peer.received.len(), peer.receive_buffer_bytes));
+        let window_bytes = self.network.window_bytes.min(buffer_bytes);
         let (id, socket) = self.open_socket(fd)?;
         if !matches!(socket.state, State::Connected) || socket.has_sent_finish {
             return Err(Stop::Error(socket.error.take().unwrap_or(EPIPE)));

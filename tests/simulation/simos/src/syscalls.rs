@@ -108,6 +108,7 @@ impl Kernel {
                 for_real()
             }
             SYS_mmap | SYS_mremap | SYS_mprotect | SYS_brk | SYS_mincore => for_real(),
+            SYS_madvise if call.int(2) == MADV_HUGEPAGE => for_real(),
             SYS_madvise | SYS_rt_sigprocmask | SYS_sigaltstack | SYS_set_robust_list | SYS_rseq | SYS_prctl => 0,
             _ => return None,
         })

@@ -29,6 +29,7 @@ pub(crate) struct Volume {
 pub(crate) struct Inode {
     pub(crate) born_ns: i64,
     pub(crate) modified_ns: i64,
+    pub(crate) last_write_position: u64,
     allocated_bytes: u64,
 }
 

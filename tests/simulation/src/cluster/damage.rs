@@ -1,13 +1,16 @@
 //! The faults that destroy data on a disk. They strike one node in each round, and old records on a second one. Where there
 //! are no replicas, they strike only indexes.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use protocol::records::batches;
 use simos::Exit;
 
+use super::clients::visitor;
 use super::node::{Hold, Node, descendants};
 use super::plan::PLAIN;
 use super::world::World;
@@ -32,6 +35,18 @@ pub(super) enum Damage {
     EmptyDisk,
 }
 
+impl Damage {
+    pub(super) const ALL: &[Damage] = &[
+        Damage::FlippedBit,
+        Damage::ZeroedBlocks,
+        Damage::CutFile,
+        Damage::MissingFile,
+        Damage::OldFile,
+        Damage::OldCopy,
+        Damage::EmptyDisk,
+    ];
+}
+
 /// Damage that is about to strike.
 pub(super) struct Pending {
     damage: Damage,
@@ -47,15 +62,22 @@ impl Pending {
         if matches!(damage, Damage::OldFile | Damage::OldCopy) {
             pending.targets = pick_targets(world, node, damage);
             pending.copy = node.machine.tamper(|| pending.targets.iter().flat_map(|target| read_all(target)).collect());
-            world.pause(20_000).await;
+            world.pause(if world.one_in(3) { 20_000 } else { 2_000 }).await;
         }
         pending
+    }
+
+    /// Damage to files whose names end with `suffix`.
+    pub(super) fn aimed_at(world: &World, node: &Node, damage: Damage, suffix: &str) -> Pending {
+        // Without its metadata, a node would not start at all.
+        let is_wanted = |kind: &str| kind.ends_with(suffix) && !kind.starts_with("wal");
+        Pending { damage, targets: pick_of_kinds(world, candidates(world, node, false), is_wanted), copy: Vec::new() }
     }
 
     pub(super) async fn inflict(self, world: &World, node: &Node) {
         let Pending { damage, mut targets, copy } = self;
         let is_replaced = matches!(damage, Damage::OldFile | Damage::OldCopy);
-        let hold = interrupt(world, node, !is_replaced && damage != Damage::EmptyDisk).await;
+        let _hold = interrupt(world, node, !is_replaced && damage != Damage::EmptyDisk).await;
         // Only a checkpoint shows that whole batches are missing, and a crash may come before it (docs/repair.md).
         let has_records = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "log") || path.is_dir();
         if damage == Damage::OldFile
@@ -64,7 +86,7 @@ impl Pending {
         {
             return;
         }
-        if !is_replaced {
+        if !is_replaced && targets.is_empty() {
             targets = pick_targets(world, node, damage);
         }
         let results: Vec<_> = node.machine.tamper(|| match damage {
@@ -73,14 +95,17 @@ impl Pending {
             }
             _ => vec![replace(&targets, &copy)],
         });
-        eprintln!("FAULT {damage:?} of node {} at {targets:?}, running: {}: {results:?}", node.id, hold.is_none());
+        eprintln!("FAULT {damage:?} of node {} at {targets:?}, running: {}: {results:?}", node.id, node.is_running());
+        if node.is_running() {
+            visitor::read_everywhere(world, node).await;
+        }
     }
 }
 
 /// Runs a copy of a node's directories on another machine, on which an operator takes it for a test cluster.
 pub(super) async fn run_clone(world: &World, node: &Node) {
     let number = world.next_clone.replace(world.next_clone.get().saturating_add(3));
-    if number > LAST_CLONE || !world.has_replicas() || node.id > world.plan.node_count {
+    if number > LAST_CLONE || !world.has_replicas() || world.plan.has_controller || node.id > world.plan.node_count {
         return;
     }
     let dirs: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
@@ -101,9 +126,12 @@ pub(super) async fn rot_settled_records(world: &World) {
     let (id, segments) = world.settled_segments.borrow().clone();
     let (Some(node), Some((path, length))) = (world.node(id), world.pick(&segments)) else { return };
     world.has_rotted.set(true);
-    let hold = interrupt(world, &node, true).await;
+    let _hold = interrupt(world, &node, true).await;
     let result = node.machine.tamper(|| alter(world, &path, Damage::FlippedBit, length));
-    eprintln!("FAULT BitRot of node {id} at {path:?}, running: {}: {result:?}", hold.is_none());
+    eprintln!("FAULT BitRot of node {id} at {path:?}, running: {}: {result:?}", node.is_running());
+    if node.is_running() {
+        visitor::read_everywhere(world, &node).await;
+    }
 }
 
 /// Stops the broker in some way, unless it is left running.
@@ -128,30 +156,43 @@ fn pick_targets(world: &World, node: &Node, damage: Damage) -> Vec<PathBuf> {
     }
 }
 
-/// Picks a kind of file, and then one such file in one directory or in each. Partitions recover independently, so each is a
-/// trial of its own.
-fn pick_paths(world: &World, node: &Node, may_be_dir: bool) -> Vec<PathBuf> {
+fn candidates(world: &World, node: &Node, may_be_dir: bool) -> Vec<PathBuf> {
     let mut paths = node.paths(&world.plan);
     node.machine.tamper(|| {
         paths.retain(|path| may_be_dir || path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0))
     });
-    let kind = |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().replace(char::is_numeric, "");
-    let mut kinds: Vec<_> = paths.iter().map(kind).collect();
-    kinds.sort();
-    kinds.dedup();
-    kinds.retain(|kind| world.has_replicas() || kind.ends_with("index"));
+    paths
+}
+
+/// A file's name without its numbers.
+fn kind_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().replace(char::is_numeric, "")
+}
+
+/// Picks one or more kinds of file, because one may be the evidence of damage to another.
+fn pick_paths(world: &World, node: &Node, may_be_dir: bool) -> Vec<PathBuf> {
+    let paths = candidates(world, node, may_be_dir);
+    let kinds: Vec<_> = paths.iter().map(|path| kind_of(path)).collect::<BTreeSet<_>>().into_iter().collect();
+    let (any, common) = (world.pick(&kinds), world.pick(&paths).map(|path| kind_of(&path)));
+    let (choice, has_journal) = (world.number(0..8), kinds.iter().any(|kind| kind.ends_with("journal")));
     // The files from which records are read or recovered get most of the damage.
-    if let Some(suffix) = world.pick(&[".log", ".log", "index", "journal", "", ""])
-        && kinds.iter().any(|kind| kind.ends_with(suffix))
-    {
-        kinds.retain(|kind| kind.ends_with(suffix));
-    }
-    let chosen = world.pick(&kinds);
-    paths.retain(|path| Some(kind(path)) == chosen);
-    paths.sort();
-    let one_of = |siblings: &[PathBuf]| if world.one_in(3) { world.pick(siblings) } else { siblings.last().cloned() };
-    let each: Vec<_> = paths.chunk_by(|first, second| first.parent() == second.parent()).filter_map(one_of).collect();
-    if world.one_in(4) { world.pick(&each).into_iter().collect() } else { each }
+    pick_of_kinds(world, paths, |kind| match choice {
+        _ if !world.has_replicas() => kind.ends_with("index"),
+        0 => kind.ends_with("index"),
+        1 if has_journal => kind.ends_with("journal"),
+        1..=3 => kind == ".log",
+        4 => kind == ".log" || kind == "segment-manifest",
+        5 => kind == ".log" || Some(kind) == common.as_deref(),
+        _ => Some(kind) == any.as_deref(),
+    })
+}
+
+/// Picks a file of each wanted kind in each directory. Partitions recover independently, so each is a trial of its own.
+fn pick_of_kinds(world: &World, mut paths: Vec<PathBuf>, is_wanted: impl Fn(&str) -> bool) -> Vec<PathBuf> {
+    let group = |path: &PathBuf| (path.parent().map(Path::to_owned), kind_of(path));
+    paths.retain(|path| is_wanted(&kind_of(path)));
+    paths.sort_by_cached_key(|path| (group(path), path.clone()));
+    world.pick_from_groups(paths.chunk_by(|first, second| group(first) == group(second)))
 }
 
 /// Empties all volumes of a stopped node.
@@ -174,23 +215,35 @@ fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Re
         return Ok("nothing to change".to_owned());
     }
     let starts = batch_starts(&bytes[..length as usize]);
-    let position = match (world.number(0..5), world.pick(&starts)) {
-        (0 | 4, Some(start)) => (start + world.number(0..UNCHECKED_BATCH_BYTES)).min(length - 1),
-        (1, _) => length - 1 - world.magnitude(length),
-        (2, _) => world.magnitude(length),
+    let last_write = simos::last_write_position(path).filter(|position| *position < length);
+    let position = match (world.number(0..7), world.pick(&starts), last_write) {
+        (0, Some(start), _) | (1 | 2, _, Some(start)) => start + world.number(0..UNCHECKED_BATCH_BYTES),
+        (3, _, Some(start)) => start + world.magnitude(length - start),
+        (4, ..) => length - 1 - world.magnitude(length),
+        (5, ..) => world.magnitude(length),
         _ => world.number(0..length),
     };
+    let mut position = position.min(length - 1);
     let detail = match damage {
-        // A cut between two batches would be an undetectable rollback.
-        Damage::CutFile => file.set_len(position + u64::from(starts.contains(&position))).map(|()| String::new())?,
+        // A cut between two batches would be an undetectable rollback, and so would one that the journal fills in part.
+        Damage::CutFile => {
+            let has_journal = path.ancestors().any(|dir| dir.join("ottla-journal").exists());
+            position = position.max(starts.last().copied().filter(|_| has_journal).unwrap_or(0));
+            file.set_len(position + u64::from(starts.contains(&position))).map(|()| String::new())?
+        }
         Damage::ZeroedBlocks => {
-            let first = position - position % BLOCK_BYTES;
+            // A lost write leaves the earlier bytes of its block.
+            let first =
+                (position - position % BLOCK_BYTES).max(last_write.filter(|start| *start <= position).unwrap_or(0));
             let blocks = if world.one_in(3) { length } else { 1 + world.magnitude(256) };
             let count = (blocks * BLOCK_BYTES).min(length - first);
             file.write_all_at(&vec![0; count as usize], first).map(|()| format!("{count} bytes around "))?
         }
         _ => {
             let bit = world.number(0..8);
+            if moves_batch_within_gap(path, &bytes, position as usize, bit) {
+                return Ok("left alone".to_owned());
+            }
             file.write_all_at(&[bytes[position as usize] ^ (1 << bit)], position).map(|()| format!("bit {bit} of "))?
         }
     };
@@ -198,9 +251,25 @@ fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Re
     Ok(format!("{detail}byte {position} of {}", bytes.len()))
 }
 
+/// Whether a flipped bit would only move a batch to offsets that compaction has freed. No checksum covers a base offset, so
+/// nothing can show that, but all records stay, in their order.
+fn moves_batch_within_gap(path: &Path, bytes: &[u8], position: usize, bit: u64) -> bool {
+    let base_of = |path: &Path| path.file_name()?.to_str()?.strip_suffix(".log")?.parse::<i64>().ok();
+    let (Some(base), Some(dir)) = (base_of(path), path.parent()) else { return false };
+    let offsets = |bytes: &[u8]| -> Vec<_> {
+        batches(bytes).map_while(Result::ok).flat_map(|batch| [batch.base_offset(), batch.next_offset()]).collect()
+    };
+    let mut flipped = bytes.to_vec();
+    flipped[position] ^= 1 << bit;
+    let (before, after) = (offsets(bytes), offsets(&flipped));
+    let next_base = descendants(dir).iter().filter_map(|path| base_of(path)).filter(|other| *other > base).min();
+    let end = next_base.or(before.last().copied());
+    after != before && after.len() == before.len() && [base].into_iter().chain(after).chain(end).is_sorted()
+}
+
 fn batch_starts(bytes: &[u8]) -> Vec<u64> {
     let (mut starts, mut position) = (Vec::new(), 0);
-    for batch in protocol::records::batches(bytes).map_while(Result::ok) {
+    for batch in batches(bytes).map_while(Result::ok) {
         starts.push(position);
         position += batch.size_bytes() as u64;
     }
@@ -212,11 +281,13 @@ fn replace(targets: &[PathBuf], copy: &[(PathBuf, Option<Vec<u8>>)]) -> io::Resu
         // A mount point stays.
         let _ = fs::remove_dir_all(target).or_else(|_| fs::remove_file(target));
     }
-    for (path, content) in copy {
-        content.as_ref().map_or_else(|| fs::create_dir_all(path), |content| fs::write(path, content))?;
-    }
+    // A file stays missing if its directory has gone meanwhile, or the disk is full.
+    let put_back = |(path, content): &&(PathBuf, Option<Vec<u8>>)| {
+        content.as_ref().map_or_else(|| fs::create_dir_all(path), |content| fs::write(path, content)).is_ok()
+    };
+    let count = copy.iter().filter(put_back).count();
     for mount_point in targets.iter().map(|target| target.components().take(2).collect::<PathBuf>()) {
         rustix::fs::syncfs(fs::File::open(mount_point)?)?;
     }
-    Ok(format!("{} files put back", copy.len()))
+    Ok(format!("{count} of {} files put back", copy.len()))
 }

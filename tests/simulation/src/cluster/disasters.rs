@@ -21,7 +21,7 @@ impl Disaster {
 
 /// Returns whether anything has happened.
 pub(super) async fn strike(world: &World) -> bool {
-    let nodes = world.nodes();
+    let nodes: Vec<_> = world.nodes().into_iter().chain(world.controller()).collect();
     // Only then does each node have all partitions.
     let is_mirrored = world.plan.node_count == 3 && nodes.len() == 3;
     let is_due = |disaster: &Disaster| world.one_in(2) && (is_mirrored || *disaster == Disaster::LongOutage);

@@ -57,7 +57,7 @@ pub(super) async fn restore_points(world: &World) {
     };
     let starts = persist(world, "listing offsets", async || start_offsets(&world.bootstrap()).await).await;
     insist(world, "backup verify", Duration::ZERO).await;
-    world.nodes().iter().for_each(|node| node.retire());
+    world.nodes().iter().chain(&world.controller()).for_each(|node| node.retire());
     let points = pick_earlier_points(world, &url).await;
     if world.one_in(2) {
         simos::skip_time(OUTAGE_TIME);
@@ -67,7 +67,7 @@ pub(super) async fn restore_points(world: &World) {
     }
     restore(world, FIRST_NODE_ID, &url, &newest, requested_at).await;
     sleep(EXPIRY_TIME).await;
-    let bootstrap = format!("{}:9092", world.plan.host(FIRST_NODE_ID));
+    let bootstrap = world.plan.address(FIRST_NODE_ID);
     for (partition, start) in persist(world, "listing offsets", async || start_offsets(&bootstrap).await).await {
         if start > starts[&partition] {
             simos::fail(&format!("the restored {partition} starts at {start}, and started at {}", starts[&partition]));
@@ -106,7 +106,7 @@ async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Dur
         if node.failures.get() > 0 {
             simos::fail(&format!("{name} cannot be restored: {}", node.last_lines(1)));
         }
-        check(world, &Cluster::connect(&format!("{}:9092", world.plan.host(id)), "test").await?, requested_at).await
+        check(world, &Cluster::connect(&world.plan.address(id), "test").await?, requested_at).await
     })
     .await;
     node

@@ -1,5 +1,6 @@
 //! The faults. Each is a task that undoes what it can when its time is up or the round ends, and several run at once.
 
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,8 +9,10 @@ use test_support::fake_s3::Mode;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use super::clients::stalled;
 use super::damage::{self, Damage, Pending};
 use super::node::Node;
+use super::outage;
 use super::plan::TIERED;
 use super::world::World;
 
@@ -40,7 +43,7 @@ pub(super) enum Fault {
     ClockJump,
     /// A node restarts with a default that deletes records.
     WrongDefault,
-    /// Two nodes restart with each other's address, and DNS follows late.
+    /// Nodes restart with each other's address, and DNS follows late.
     AddressSwap,
     BucketOutage,
     LostObject,
@@ -49,6 +52,7 @@ pub(super) enum Fault {
     Clone,
     /// No producer sends anything, so no new record sets a replica right.
     Idle,
+    StalledClient,
 }
 
 impl Fault {
@@ -82,6 +86,7 @@ impl Fault {
         Fault::BitRot,
         Fault::Clone,
         Fault::Idle,
+        Fault::StalledClient,
     ];
 }
 
@@ -93,7 +98,8 @@ pub(super) async fn inject(world: Rc<World>) {
         let node = match fault {
             Fault::Damage(_) | Fault::UnmountedDisk => world.node(world.victim.get()),
             Fault::ClockJump | Fault::WrongDefault => world.node(world.misled_node.get()),
-            _ => Some(world.any_node()),
+            Fault::Clone => Some(world.any_node()),
+            _ => world.controller().filter(|_| world.one_in(4)).or_else(|| Some(world.any_node())),
         };
         if let Some(node) = node {
             let world = Rc::clone(&world);
@@ -114,7 +120,7 @@ impl Strike<'_> {
         let Strike { world, node, fault } = *self;
         match fault {
             Fault::Kill | Fault::PowerCut => self.crash().await,
-            Fault::Blackout | Fault::KillAll => self.crash_all().await,
+            Fault::Blackout | Fault::KillAll => outage::strike(world, fault == Fault::Blackout).await,
             Fault::Restart => {
                 self.announce("");
                 let _hold = node.stop().await;
@@ -122,7 +128,7 @@ impl Strike<'_> {
             }
             Fault::Pause => {
                 let process = node.process();
-                self.await_busy_moment().await;
+                await_busy_moment(world, node).await;
                 process.pause();
                 self.last("").await;
                 process.resume();
@@ -153,6 +159,11 @@ impl Strike<'_> {
                 drop(node.stop().await);
             }
             Fault::AddressSwap => self.swap_addresses().await,
+            Fault::StalledClient => tokio::select! {
+                biased;
+                () = self.last("") => {}
+                _ = stalled::request_forever(world) => {}
+            },
             Fault::BitRot => damage::rot_settled_records(world).await,
             Fault::Clone => damage::run_clone(world, node).await,
             Fault::Idle => {
@@ -178,70 +189,31 @@ impl Strike<'_> {
         self.world.during_round(sleep(Duration::from_millis(duration_ms))).await;
     }
 
-    /// A broker is idle most of the time, so this usually stops it in the middle of an operation.
-    async fn await_busy_moment(&self) {
-        let triggers = [None, Some(Trigger::DiskWrite), Some(Trigger::Rename), Some(Trigger::Send)];
-        let Some(trigger) = self.world.pick(&triggers).flatten() else { return };
-        let (process, deadline) = (self.node.process(), simos::elapsed() + Duration::from_secs(5));
-        process.pause_after(trigger, self.world.number(1..12) as u32);
-        while !process.is_paused() && simos::elapsed() < deadline && self.world.pause(20).await {}
-    }
-
     async fn crash(&self) {
-        self.await_busy_moment().await;
+        await_busy_moment(self.world, self.node).await;
         let _hold = self.node.crash(self.fault == Fault::PowerCut);
         self.last("").await;
     }
 
-    /// Only after this is a replica elected by its log, so the round's damage often strikes meanwhile.
-    async fn crash_all(&self) {
-        let world = self.world;
-        let as_damage = |fault: &Fault| if let Fault::Damage(kind) = fault { Some(*kind) } else { None };
-        let kinds: Vec<_> = world.plan.faults.iter().filter_map(as_damage).collect();
-        let damage = match (world.pick(&kinds), world.node(world.victim.get())) {
-            (Some(kind), Some(victim)) => Some((Pending::prepare(world, &victim, kind).await, victim)),
-            _ => None,
-        };
-        if world.one_in(2) {
-            self.await_busy_moment().await;
-        }
-        let nodes = world.nodes();
-        // The first node may lag behind the others.
-        let lagging = self.node.crash(self.fault == Fault::Blackout);
-        world.pause(if world.one_in(3) { 1 } else { 8_000 }).await;
-        let mut holds: Vec<_> = nodes.iter().map(|node| (node.id, node.crash(self.fault == Fault::Blackout))).collect();
-        drop(lagging);
-        self.announce("and all others");
-        if let Some((damage, victim)) = damage {
-            damage.inflict(world, &victim).await;
-        }
-        // Often the nodes that lack records return first.
-        let lacks_records = |id: u8| id == self.node.id || id == world.victim.get();
-        let is_adverse = world.one_in(2);
-        holds.sort_by_cached_key(|(id, _)| (is_adverse && lacks_records(*id), world.number(0..100)));
-        while holds.pop().is_some() {
-            world.pause(if holds.len() == 1 { 20_000 } else { 1_000 }).await;
-        }
-    }
-
     async fn swap_addresses(&self) {
-        let other = self.world.any_node();
-        let pair = [self.node, &other];
-        let holds = pair.map(Node::hold);
-        pair.iter().for_each(|node| node.process().kill());
+        let others = if self.world.one_in(2) { self.world.nodes() } else { vec![self.world.any_node()] };
+        let all = || others.iter().map(Rc::as_ref).chain([self.node]);
+        let holds: Vec<_> = all().map(|node| node.crash(false)).collect();
         // The connections close before the addresses change.
         sleep(Duration::from_millis(100)).await;
-        self.node.machine.swap_addresses(other.machine);
+        others.iter().for_each(|other| self.node.machine.swap_addresses(other.machine));
         drop(holds);
-        self.last(&format!("with node {}", other.id)).await;
-        pair.iter().for_each(|node| node.machine.publish(&self.world.plan.host(node.id)));
+        self.last(&format!("with nodes {:?}", others.iter().map(|other| other.id).collect::<Vec<_>>())).await;
+        all().for_each(|node| node.machine.publish(&self.world.plan.host(node.id)));
     }
 
     async fn disturb_network(&self) {
         let Strike { world, node, fault } = *self;
         let other = world.any_node();
         let (others, detail): (Vec<Machine>, _) = match fault {
-            Fault::Isolation => (world.nodes().iter().map(|node| node.machine).collect(), String::new()),
+            Fault::Isolation => {
+                (world.nodes().iter().chain(&world.controller()).map(|node| node.machine).collect(), String::new())
+            }
             _ if other.id == node.id => (vec![world.machine], "to the clients and the bucket".to_owned()),
             _ => (vec![other.machine], format!("to node {}", other.id)),
         };
@@ -288,15 +260,23 @@ impl Strike<'_> {
                 drop(node.stop().await);
             }
             // A node without any of its disks cannot tell that it is not new.
-            _ if !world.has_replicas() && (world.plan.log_dirs.len() == 1 || node.is_damaged.get()) => {}
+            _ if !world.has_replicas() && world.plan.log_dirs.len() == 1 => {}
             _ => {
+                let Ok(_turn) = world.unmounting.try_lock() else { return };
                 self.announce(dir);
-                node.is_damaged.set(true);
+                // With another disk to tell it what is missing, the node must come to no harm.
+                node.is_damaged.set(node.is_damaged.get() || world.plan.log_dirs.len() == 1);
                 let hold = node.stop().await;
+                let has_file = |dir: &str, name| machine.tamper(|| Path::new(dir).join(name).exists());
+                let knows_disks = world.plan.log_dirs.iter().all(|dir| has_file(dir, "ottla-dir-label"));
                 machine.set_mounted(dir, false);
+                let was_formatted = has_file(dir, "meta.properties");
                 drop(hold);
                 self.last(dir).await;
                 let _hold = node.stop().await;
+                if knows_disks && !node.is_damaged.get() && !was_formatted && has_file(dir, "meta.properties") {
+                    simos::fail(&format!("node {} has formatted the mount point {dir}", node.id));
+                }
                 machine.set_mounted(dir, true);
             }
         }
@@ -315,10 +295,23 @@ impl Strike<'_> {
         }
         let mut keys = bucket.keys();
         keys.retain(|key| !world.plan.topics.contains(&TIERED) || !world.irreplaceable_objects.borrow().contains(key));
-        if let Some(key) = world.pick(&keys) {
+        // There are far more of some kinds than of others.
+        let kind = world.pick(&["slices/", "slices/", "shared/", "points/", ""]).unwrap_or_default();
+        keys.retain(|key| key.contains(kind));
+        let is_sibling = |first: &String, second: &String| Path::new(first).parent() == Path::new(second).parent();
+        for key in world.pick_from_groups(keys.chunk_by(is_sibling)) {
             self.announce(&key);
             bucket.remove(&key);
             world.has_lost_objects.set(true);
         }
     }
+}
+
+/// A broker is idle most of the time, so this usually pauses it in the middle of an operation.
+pub(super) async fn await_busy_moment(world: &World, node: &Node) {
+    let triggers = [None, Some(Trigger::DiskWrite), Some(Trigger::Rename), Some(Trigger::Send)];
+    let Some(trigger) = world.pick(&triggers).flatten() else { return };
+    let (process, deadline) = (node.process(), simos::elapsed() + Duration::from_secs(5));
+    process.pause_after(trigger, 1 + world.magnitude(64) as u32);
+    while !process.is_paused() && simos::elapsed() < deadline && world.pause(40).await {}
 }

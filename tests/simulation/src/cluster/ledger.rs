@@ -119,6 +119,10 @@ impl Ledger {
         self.logs[partition].deleted_below..self.end_offset(partition)
     }
 
+    pub(super) fn may_be_deleted(&self, partition: &TopicPartition, offset: i64) -> bool {
+        offset < self.logs[partition].deletable_below
+    }
+
     pub(super) fn committed(&self, topic: &str) -> Vec<RecordId> {
         self.offsets.keys().copied().filter(|id| *self.sent[*id].partition.topic == *topic).collect()
     }
@@ -136,9 +140,11 @@ impl Ledger {
     pub(super) fn commit(&mut self, id: RecordId, offset: i64, now: Duration) -> Checked {
         let partition = self.sent[id].partition.clone();
         let (known_offset, _) = *self.offsets.entry(id).or_insert((offset, now));
+        // A new replica cannot recognize the retry of a record that is already deleted.
+        let may_repeat = self.is_expired(id, now) || known_offset.min(offset) < self.log(&partition).deletable_below;
         match *self.log(&partition).committed.entry(offset).or_insert(id) {
             other if other != id => Err(format!("{partition} had record {other} at offset {offset}, and now has {id}")),
-            _ if known_offset != offset => {
+            _ if known_offset != offset && !may_repeat => {
                 Err(format!("{partition} has record {id} at {known_offset} and at {offset}"))
             }
             _ => Ok(()),
@@ -195,10 +201,8 @@ impl Ledger {
     /// Checks that something allowed the removal of each record below a log start offset.
     pub(super) fn check_start(&self, partition: &TopicPartition, start_offset: i64, now: Duration) -> Checked {
         let log = &self.logs[partition];
-        let is_expired =
-            |id: RecordId| matches!(self.policy(id), Policy::Expire(time) if self.sent[id].at + time <= now);
         let mut removed = log.committed.range(log.deletable_below.min(start_offset)..start_offset);
-        match removed.find(|(_, id)| !is_expired(**id)) {
+        match removed.find(|(_, id)| !self.is_expired(**id, now)) {
             Some((offset, _)) => Err(format!("{partition} starts at {start_offset}, but offset {offset} must be kept")),
             None => Ok(()),
         }
@@ -255,6 +259,10 @@ impl Ledger {
     fn missing(&self, partition: &TopicPartition, read: &Read) -> Vec<(i64, RecordId)> {
         let expected = self.logs[partition].committed.range(read.offsets.clone());
         expected.filter(|(offset, _)| !read.records.contains_key(offset)).map(|(offset, id)| (*offset, *id)).collect()
+    }
+
+    fn is_expired(&self, id: RecordId, now: Duration) -> bool {
+        matches!(self.policy(id), Policy::Expire(time) if self.sent[id].at + time <= now)
     }
 
     fn policy(&self, id: RecordId) -> Policy {

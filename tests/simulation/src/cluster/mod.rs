@@ -1,19 +1,22 @@
 //! One run. The seed draws a cluster and its mix of faults and actions (`plan.rs`). Each round then has two phases:
 //!
-//! 1. Clients work (`clients/`) while faults strike (`faults.rs`, `damage.rs`) and the operator acts (`operator.rs`).
+//! 1. Clients work (`clients/`) while faults strike (`faults.rs`, `damage.rs`, `outage.rs`) and the operator acts (`operator.rs`).
 //! 2. The faults stop, and the cluster must heal. Once `ottla doctor` is content, all data must be there (`recovery.rs`).
 //!    The same holds after each of `disasters.rs`, which may follow.
 //!
-//! Finally, restore points are restored into new clusters (`drill.rs`). `ledger.rs` knows what each read must return.
+//! Finally, restore points are restored into new clusters (`drill.rs`), or a single node loses its records (`last_copy.rs`).
+//! `ledger.rs` knows what each read must return.
 
 mod clients;
 mod damage;
 mod disasters;
 mod drill;
 mod faults;
+mod last_copy;
 mod ledger;
 mod node;
 mod operator;
+mod outage;
 mod plan;
 mod recovery;
 mod upgrade;
@@ -26,7 +29,7 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::task::{JoinSet, LocalSet};
 
-use crate::campaign::{Options, PASSED};
+use crate::campaign::{ABANDONED, Options, PASSED, REACHED};
 use world::{TEST_ADDRESS, World};
 
 /// Ends a run in which a thread loops without a system call.
@@ -40,6 +43,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     let seed = options.seeds.start;
     let _ = setrlimit(Resource::Cpu, Rlimit { current: Some(PROCESSOR_LIMIT_S), maximum: Some(PROCESSOR_LIMIT_S) });
     let samples = upgrade::Sample::read_all().expect("cannot read the samples of earlier releases");
+    let mut outcome = PASSED;
     let summary = simos::run(seed, TEST_ADDRESS, options.log_level.is_some(), |machine| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime");
         let world = Rc::new(World::new(seed, machine, samples, options.log_level.as_deref().unwrap_or("info")));
@@ -47,7 +51,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
             tokio::select! {
                 biased;
                 () = scenario(&world) => {}
-                () = world.is_unrecoverable.notified() => {}
+                () = world.is_unrecoverable.notified() => outcome = ABANDONED,
             }
         });
     });
@@ -55,7 +59,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     let (simulated_s, processor_s) = (summary.elapsed.as_secs(), used.tv_sec as f64 + used.tv_nsec as f64 / 1e9);
     let (calls, fingerprint) = (summary.call_count, summary.fingerprint);
     println!(
-        "{PASSED} {simulated_s} s simulated in {processor_s:.2} s; {calls} system calls, fingerprint {fingerprint:016x}"
+        "{outcome} {simulated_s} s simulated in {processor_s:.2} s; {calls} system calls, fingerprint {fingerprint:016x}"
     );
     ExitCode::SUCCESS
 }
@@ -65,11 +69,18 @@ async fn scenario(world: &Rc<World>) {
     world.sample.iter().for_each(|sample| eprintln!("the nodes start on {}", sample.name));
     // The end of the message about a violated invariant or a refused deletion.
     simos::forbid_output("report it as a bug");
-    (1..=world.plan.node_count).for_each(|id| world.add_member(id, false));
+    simos::forward_output(REACHED);
+    let controller = world.plan.has_controller.then_some(plan::CONTROLLER_ID);
+    (1..=world.plan.node_count).chain(controller).for_each(|id| world.add_member(id, false));
     tokio::task::spawn_local(watch_for_busy_loops(Rc::clone(world)));
+    if world.plan.has_controller {
+        // A topic gets no more replicas than there are brokers.
+        recovery::await_health(world).await;
+    }
     operator::create_topics(world).await;
     for round in 1..=world.plan.round_count {
         let mut tasks = JoinSet::new();
+        clients::visitor::write(world, |topic| topic == plan::QUIET, 12).await;
         world.begin_round(round);
         clients::start(world, &mut tasks);
         tasks.spawn_local(faults::inject(Rc::clone(world)));
@@ -83,6 +94,7 @@ async fn scenario(world: &Rc<World>) {
         }
     }
     drill::restore_points(world).await;
+    last_copy::destroy(world).await;
     eprintln!("{}", world.ledger().summary());
 }
 

@@ -13,7 +13,7 @@ use cli::Invocation;
 use simos::{Exit, Machine, Process};
 use tokio::time::sleep;
 
-use super::plan::{PLAIN, Plan, QUEUE, TRANSACTIONAL, first_address};
+use super::plan::{CONTROLLER_ID, PLAIN, Plan, QUEUE, TRANSACTIONAL, first_address};
 
 const VOLUME_BYTES: u64 = 4 << 30;
 const SUPERVISION_INTERVAL: Duration = Duration::from_millis(250);
@@ -55,8 +55,10 @@ impl Node {
         machine.tamper(prepare).expect("cannot prepare a volume");
         let (host, dirs) = (plan.host(id), plan.log_dirs.join(","));
         machine.publish(&host);
-        let listeners =
-            format!("--set listeners=PLAINTEXT://0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://{host}:9092");
+        let listeners = match id {
+            CONTROLLER_ID => String::new(),
+            _ => format!("--set listeners=PLAINTEXT://0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://{host}:9092"),
+        };
         let line = format!("--set node.id={id} {listeners} --set log.dirs={dirs} {arguments}");
         let spawn = move |mistake: &str| spawn_ottla(machine, &format!("node-{id}"), &format!("{line} {mistake}"));
         let node = Rc::new(Node {
@@ -100,6 +102,10 @@ impl Node {
 
     pub(super) fn process(&self) -> Process {
         self.process.get()
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.process().exit().is_none()
     }
 
     pub(super) fn last_lines(&self, count: usize) -> String {

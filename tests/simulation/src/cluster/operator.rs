@@ -10,7 +10,7 @@ use protocol::messages::alter_replica_log_dirs::{
 
 use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue};
 use super::drill;
-use super::plan::{EXPIRING, PLAIN, QUEUE, TIERED};
+use super::plan::{EXPIRING, PLAIN, QUEUE, QUIET, TIERED};
 use super::world::{World, ensure};
 
 const NODE_COUNT_MAX: u8 = 6;
@@ -58,7 +58,7 @@ pub(super) async fn create_topics(world: &World) {
     let create = |topic, count, options: &str| format!("topic create {topic} --if-not-exists -p {count} {options}");
     let mut lines = Vec::new();
     for topic in &world.plan.topics {
-        let count = world.number(1..3) as i32;
+        let count = if *topic == QUIET { 3 } else { world.number(1..3) as i32 };
         lines.push(create(*topic, count, &world.plan.topic_options(topic)));
         world.ledger().add_partitions(topic, count);
     }
@@ -99,17 +99,15 @@ pub(super) async fn insist(world: &World, line: &str, timeout: Duration) -> Stri
 }
 
 pub(super) async fn act(world: Rc<World>) {
-    while world.pause(world.plan.action_pause_ms).await
-        && let Some(action) = world.pick(&world.plan.actions)
-    {
-        if perform(&world, action).await.is_some() && world.one_in(2) {
+    while world.pause(world.plan.action_pause_ms).await {
+        if act_once(&world).await.is_some() && world.one_in(2) {
             world.action_done.notify_waiters();
         }
     }
 }
 
-async fn perform(world: &World, action: Action) -> Option<()> {
-    let topic = world.pick(&world.plan.topics)?;
+pub(super) async fn act_once(world: &World) -> Option<()> {
+    let (action, topic) = (world.pick(&world.plan.actions)?, world.pick(&world.plan.topics)?);
     let run = async |line: String| world.command(&line).await.ok();
     match action {
         Action::AddPartitions => {
@@ -118,26 +116,13 @@ async fn perform(world: &World, action: Action) -> Option<()> {
             run(format!("topic grow {topic} --partitions {count}")).await?;
             world.ledger().add_partitions(topic, count);
         }
-        Action::ChangeSetting => {
-            let settings = [
-                "segment.ms=2000",
-                "segment.ms=60000",
-                "flush.messages=1",
-                "compression.type=lz4",
-                "index.interval.bytes=64",
-            ];
-            run(format!("config set --topic {topic} {}", world.pick(&settings)?)).await?;
-            let value = TRACKED_VALUE_MIN + simos::elapsed().as_millis() as i64;
-            world.ledger().settings.in_doubt.insert(value);
-            run(format!("config set --topic {PLAIN} {TRACKED_SETTING}={value}")).await?;
-            let settings = &mut world.ledger().settings;
-            settings.in_doubt.remove(&value);
-            settings.acknowledged.push((value, simos::elapsed()));
-        }
+        Action::ChangeSetting => change_settings(world, topic).await?,
         Action::DeleteRecords => {
-            let topic = if [EXPIRING, TIERED].contains(&topic) { topic } else { PLAIN };
-            let partition = world.pick(&world.ledger().partitions(topic))?;
-            delete_records(world, &partition).await;
+            let topic = if [PLAIN, EXPIRING, TIERED].contains(&topic) { topic } else { QUIET };
+            let partitions = world.ledger().partitions(topic);
+            for partition in partitions {
+                delete_records(world, &partition).await?;
+            }
         }
         Action::RecreateTopic => {
             run("topic create temporary -p 2".to_owned()).await;
@@ -178,20 +163,32 @@ async fn perform(world: &World, action: Action) -> Option<()> {
     Some(())
 }
 
+async fn change_settings(world: &World, topic: &str) -> Option<()> {
+    let _turn = world.changing_setting.try_lock().ok()?;
+    let settings =
+        ["segment.ms=2000", "segment.ms=60000", "flush.messages=1", "compression.type=lz4", "index.interval.bytes=64"];
+    world.command(&format!("config set --topic {topic} {}", world.pick(&settings)?)).await.ok()?;
+    let value = TRACKED_VALUE_MIN + simos::elapsed().as_millis() as i64;
+    world.ledger().settings.in_doubt.insert(value);
+    world.command(&format!("config set --topic {PLAIN} {TRACKED_SETTING}={value}")).await.ok()?;
+    let settings = &mut world.ledger().settings;
+    settings.in_doubt.remove(&value);
+    settings.acknowledged.push((value, simos::elapsed()));
+    Some(())
+}
+
 pub(super) fn note_restore_point(world: &World, output: &str, requested_at: Duration) {
     let name = output.lines().find(|line| line.ends_with('Z') && !line.contains(' '));
     let name = name.unwrap_or_else(|| simos::fail(&format!("ottla backup now named no restore point: {output}")));
     world.restore_points.borrow_mut().push((name.to_owned(), requested_at));
 }
 
-async fn delete_records(world: &World, partition: &TopicPartition) {
+async fn delete_records(world: &World, partition: &TopicPartition) -> Option<()> {
     let undeleted = world.ledger().undeleted_offsets(partition);
     let offset = undeleted.start + world.number(0..(undeleted.end - undeleted.start) as u64 + 1) as i64;
     world.ledger().request_deletion(partition, offset);
     let line = format!("topic purge {} --partition {} --before {offset}", partition.topic, partition.partition);
-    if world.command(&line).await.is_ok() {
-        world.ledger().confirm_deletion(partition, offset);
-    }
+    world.command(&line).await.ok().map(|_| world.ledger().confirm_deletion(partition, offset))
 }
 
 async fn move_between_dirs(world: &World, partition: &TopicPartition) -> Result<(), ClientError> {

@@ -18,12 +18,17 @@ pub(super) const COMPACTED: &str = "compacted";
 pub(super) const TIERED: &str = "tiered";
 pub(super) const TRANSACTIONAL: &str = "transactional";
 pub(super) const QUEUE: &str = "queue";
+/// Gets records only before a round, so that a replica can miss changes without lagging.
+pub(super) const QUIET: &str = "quiet";
+pub(super) const CONTROLLER_ID: u8 = 9;
 pub(super) const RETENTION: Duration = Duration::from_secs(20);
 const TOMBSTONE_TIME: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) node_count: u8,
+    /// Whether a further node is the only controller, so that one broker can return and lead without any other.
+    pub(super) has_controller: bool,
     pub(super) processors: usize,
     pub(super) log_dirs: &'static [&'static str],
     /// Whether the nodes start on what an earlier release has left.
@@ -53,14 +58,18 @@ impl Plan {
         let has = |fault| faults.contains(&fault);
         let loses_objects = has(Fault::LostObject);
         let has_bucket = loses_objects || has(Fault::BucketOutage) || random.u8(..3) == 0;
-        let node_count = pick(random, if loses_objects { &[1, 3] } else { &[1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5] });
-        let is_upgrade = node_count == 3 && !has_bucket && random.u8(..4) == 0;
+        let node_count =
+            pick(random, if loses_objects { &[1, 3] } else { &[1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5] });
+        let is_upgrade = node_count == 3 && !has_bucket && random.u8(..6) == 0;
+        let has_controller = node_count == 3 && !is_upgrade && random.u8(..5) < 2;
         let prefers_dirs = has(Fault::UnmountedDisk) || has(Fault::Damage(Damage::OldCopy));
         let has_two_dirs = !is_upgrade && random.u8(..4) < if prefers_dirs { 3 } else { 1 };
         let mut topics = some_of(random, &[EXPIRING, COMPACTED, TRANSACTIONAL, QUEUE]);
+        topics.extend((has(Fault::StalledClient) && !topics.contains(&QUEUE)).then_some(QUEUE));
+        topics.extend(actions.contains(&Action::DeleteRecords).then_some(QUIET));
         // Share groups need a finalized upgrade.
         topics.retain(|topic| !is_upgrade || *topic != QUEUE);
-        topics.extend((has_bucket && random.u8(..3) > 0).then_some(TIERED));
+        topics.extend((has_bucket && random.u8(..if loses_objects { 8 } else { 3 }) > 0).then_some(TIERED));
         topics.push(PLAIN);
         actions.retain(|action| match action {
             // A replica that is added starts at the end of tiered storage, and so has no copy of a lost object.
@@ -70,20 +79,23 @@ impl Plan {
             Action::RestoreTopic => has_bucket && !loses_objects,
             _ => true,
         });
+        // It destroys records, so it has the most to get wrong.
+        actions.extend([Action::DeleteRecords; 2].into_iter().filter(|_| topics.contains(&QUIET)));
         actions.extend(has_bucket.then_some(Action::BackUp));
         actions.extend(is_upgrade.then_some(Action::FinalizeUpgrade));
         let expires_points = random.u8(..3) == 0;
         Plan {
             node_count,
+            has_controller,
             processors: pick(random, &[1, 2]),
             log_dirs: if has_two_dirs { &["/disk1", "/disk2"] } else { &["/disk1"] },
             is_upgrade,
             has_bucket,
             expires_points,
             evicts_early: !loses_objects && random.bool(),
-            round_count: pick(random, &[1, 2, 3]),
-            round_time: Duration::from_secs(pick(random, &[30, 45, 90])),
-            fault_pause_ms: pick(random, &[3_000, 10_000, 20_000]),
+            round_count: pick(random, if loses_objects { &[2, 3] } else { &[1, 2, 3] }),
+            round_time: Duration::from_secs(pick(random, &[20, 30, 45, 60])),
+            fault_pause_ms: pick(random, &[3_000, 6_000, 15_000]),
             action_pause_ms: pick(random, &[5_000, 20_000]),
             request_pause_ms: pick(random, &[500, 1_000, 2_000]),
             topics,
@@ -97,6 +109,14 @@ impl Plan {
     /// A node's name, or its address if that never changes.
     pub(super) fn host(&self, id: u8) -> String {
         if self.faults.contains(&Fault::AddressSwap) { format!("node-{id}") } else { first_address(id).to_string() }
+    }
+
+    pub(super) fn address(&self, id: u8) -> String {
+        format!("{}:9092", self.host(id))
+    }
+
+    pub(super) fn damages(&self) -> Vec<Damage> {
+        Damage::ALL.iter().copied().filter(|kind| self.faults.contains(&Fault::Damage(*kind))).collect()
     }
 
     /// The options of `ottla topic create`.
@@ -113,7 +133,8 @@ impl Plan {
             TIERED => {
                 let local_ms = if self.evicts_early { 5_000 } else { -2 };
                 format!(
-                    "-c remote.storage.enable=true -c local.retention.ms={local_ms} -c cleanup.policy=delete -c retention.ms=-1"
+                    "-c remote.storage.enable=true -c local.retention.ms={local_ms} -c segment.ms=4000 \
+                     -c cleanup.policy=delete -c retention.ms=-1"
                 )
             }
             _ => "-c retention.ms=-1".to_owned(),
@@ -141,8 +162,13 @@ fn draw_faults(random: &mut Rng) -> Vec<Fault> {
     let damages = Fault::ALL.iter().copied().filter(|fault| matches!(fault, Fault::Damage(_) | Fault::UnmountedDisk));
     faults.extend(random.choose_multiple(damages, 1));
     faults.extend(random.bool().then_some(Fault::Damage(Damage::FlippedBit)));
-    // While some node keeps running, it covers for what the others get wrong.
-    faults.extend(random.choice([Some(Fault::KillAll), Some(Fault::Blackout), None]).flatten());
+    // Most others begin with a node that is misled, or a lost object.
+    faults.extend([Fault::WrongDefault, Fault::ClockJump, Fault::LostObject].get(random.usize(..8)));
+    faults.extend(some_of(random, &[Fault::KillAll, Fault::Blackout]));
+    // A full disk evicts tiered records, after which an object is their last copy.
+    if faults.contains(&Fault::LostObject) {
+        faults.retain(|fault| *fault != Fault::FullDisk);
+    }
     faults
 }
 

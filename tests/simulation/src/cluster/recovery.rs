@@ -16,7 +16,7 @@ use super::plan::{QUEUE, TIERED};
 use super::world::{World, ensure};
 
 const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for a pass of the scrubber and the repairs that it causes.
 const SCRUB_TIME: Duration = Duration::from_secs(15);
@@ -89,7 +89,7 @@ pub(super) async fn persist<T>(world: &World, goal: &str, attempt: impl AsyncFn(
     }
 }
 
-async fn await_health(world: &World) {
+pub(super) async fn await_health(world: &World) {
     let started = simos::elapsed();
     persist(world, "healing", async || {
         if simos::elapsed() > started + ELECTION_TIMEOUT {
@@ -123,8 +123,10 @@ async fn resolve_refused_elections(world: &World) {
         world.is_unrecoverable.notify_one();
         std::future::pending::<()>().await;
     }
-    // The controller cannot know that the partition has always been empty. The checks that follow do.
-    if is_logged("a replica lost its data, and no other replica has any records") {
+    // The other replicas may have lost records too, as after a torn write or a failed flush. The controller cannot know that
+    // they have all that was committed. The checks that follow do.
+    let is_victim_best = is_logged(&format!("the most complete log, on broker {}, is damaged", world.victim.get()));
+    if is_victim_best || is_logged("a replica lost its data, and no other replica has any records") {
         let _ = world.command("kafka-leader-election --election-type unclean --all-topic-partitions").await;
     }
 }
@@ -148,7 +150,7 @@ async fn check_doctor(world: &World) -> Result<(), ClientError> {
 }
 
 /// Succeeds if all nodes are brokers of the cluster, and all replicas are in sync.
-async fn check_health(world: &World) -> Result<(), ClientError> {
+pub(super) async fn check_health(world: &World) -> Result<(), ClientError> {
     let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
     for topic in cluster.topics(None).await? {
         let topic = topic?;
@@ -174,11 +176,8 @@ async fn check_data(world: &World) -> Result<(), ClientError> {
         let metadata = metadata.unwrap_or_else(|| simos::fail(&format!("{partition} no longer exists")));
         for broker in &metadata.isr {
             let read = match reader::read_replica(world, &cluster, &partition, *broker).await {
-                Err(error)
-                    if metadata.leader != Some(*broker) && error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER) =>
-                {
-                    continue;
-                }
+                // Only a leader reads from tiered storage.
+                Err(_) if metadata.leader != Some(*broker) && *partition.topic == *TIERED => continue,
                 read => read?,
             };
             let checked = world.ledger().check_replica(&partition, &read, simos::elapsed());

@@ -8,7 +8,7 @@ use std::path::Path;
 use client::{ClientError, Cluster, TopicPartition};
 use protocol::records::{Codec, batches, decompress};
 
-use super::clients::reader;
+use super::clients::reader::Fetch;
 
 const ARCHIVE_BYTES_MAX: usize = 1 << 28;
 /// The others have an open transaction, or are compacted.
@@ -57,7 +57,8 @@ impl Sample {
     pub(super) async fn check(&self, cluster: &Cluster) -> Result<(), ClientError> {
         for (partition, offset, crc) in self.listing.lines().filter_map(parse_batch) {
             let leader = cluster.topic(&partition.topic).await?.leader(partition.partition)?;
-            let data = reader::fetch(&*cluster.broker(leader).await?, &partition, offset, 1).await?;
+            let fetch = Fetch { max_bytes: 1, ..Fetch::at(&partition, offset) };
+            let data = fetch.send(&*cluster.broker(leader).await?).await?;
             let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
             if !batches(&bytes).flatten().take(1).any(|batch| batch.is_crc_valid() && batch.crc() == crc) {
                 simos::fail(&format!("{partition} of {} lacks its batch at offset {offset}", self.name));

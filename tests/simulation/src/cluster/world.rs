@@ -11,12 +11,12 @@ use std::time::Duration;
 use fastrand::Rng;
 use simos::{Exit, Machine};
 use test_support::fake_s3::FakeS3;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::sleep;
 
 use super::ledger::Ledger;
 use super::node::{Node, spawn_ottla};
-use super::plan::Plan;
+use super::plan::{CONTROLLER_ID, Plan};
 use super::upgrade::Sample;
 
 /// The machine of the clients, the operator and the bucket.
@@ -52,6 +52,11 @@ pub(super) struct World {
     /// The number of the next machine that runs a copy of a node.
     pub(super) next_clone: Cell<u8>,
     pub(super) action_done: Notify,
+    /// Held by the only fault or action of its kind that may be in progress.
+    pub(super) outage: Mutex<()>,
+    pub(super) unmounting: Mutex<()>,
+    pub(super) changing_setting: Mutex<()>,
+    controller: RefCell<Option<Rc<Node>>>,
     nodes: RefCell<Vec<Rc<Node>>>,
     ledger: RefCell<Ledger>,
     random: RefCell<Rng>,
@@ -80,6 +85,10 @@ impl World {
             idle_until: Cell::default(),
             next_clone: Cell::new(FIRST_CLONE),
             action_done: Notify::new(),
+            outage: Mutex::default(),
+            unmounting: Mutex::default(),
+            changing_setting: Mutex::default(),
+            controller: RefCell::default(),
             nodes: RefCell::default(),
             ledger: RefCell::new(Ledger::new(super::plan::policy)),
             random: RefCell::new(random),
@@ -104,12 +113,28 @@ impl World {
         self.random.borrow_mut().choice(items).cloned()
     }
 
+    /// Picks an item of each sorted group, often its last. Now and then it keeps only one of those.
+    pub(super) fn pick_from_groups<'a, T: Clone + 'a>(&self, groups: impl Iterator<Item = &'a [T]>) -> Vec<T> {
+        let one_of = |group: &[T]| match self.number(0..6) {
+            0 => group.first().cloned(),
+            1 => self.pick(group),
+            _ => group.last().cloned(),
+        };
+        let each: Vec<_> = groups.filter_map(one_of).collect();
+        if self.one_in(5) { self.pick(&each).into_iter().collect() } else { each }
+    }
+
     /// A number below `limit`, of which each order of magnitude is equally likely.
     pub(super) fn magnitude(&self, limit: u64) -> u64 {
         self.number(0..(limit >> self.number(0..u64::from(limit.max(2).ilog2()))).max(1))
     }
 
-    /// The nodes that have not left the cluster.
+    /// The node that is only a controller, if there is one.
+    pub(super) fn controller(&self) -> Option<Rc<Node>> {
+        self.controller.borrow().clone()
+    }
+
+    /// The brokers that have not left the cluster.
     pub(super) fn nodes(&self) -> Vec<Rc<Node>> {
         self.nodes.borrow().iter().filter(|node| !node.is_retired()).cloned().collect()
     }
@@ -128,8 +153,7 @@ impl World {
 
     /// The addresses of the first nodes, beginning with a random one.
     pub(super) fn bootstrap(&self) -> String {
-        let mut addresses: Vec<_> =
-            (1..=self.plan.node_count).map(|id| format!("{}:9092", self.plan.host(id))).collect();
+        let mut addresses: Vec<_> = (1..=self.plan.node_count).map(|id| self.plan.address(id)).collect();
         self.random.borrow_mut().shuffle(&mut addresses);
         addresses.join(",")
     }
@@ -142,6 +166,11 @@ impl World {
     pub(super) fn add_member(&self, id: u8, is_joining: bool) {
         let first: Vec<_> = (1..=self.plan.node_count).map(|id| self.plan.host(id)).collect();
         let mut arguments = match first.len() {
+            _ if self.plan.has_controller => {
+                let role = if id == CONTROLLER_ID { "controller" } else { "broker" };
+                let voter = format!("{CONTROLLER_ID}@{}:9093", self.plan.host(CONTROLLER_ID));
+                format!("--set process.roles={role} --set controller.quorum.voters={voter}")
+            }
             _ if is_joining => format!("--join {}", first.join(",")),
             1 => String::new(),
             _ => format!("--cluster {}", first.join(",")),
@@ -150,7 +179,10 @@ impl World {
         let sample = self.sample.as_ref().filter(|_| !is_joining);
         let unpack = || sample.map_or(Ok(()), |sample| sample.unpack(id, self.plan.log_dirs[0].as_ref()));
         let node = self.start_node(id, unpack, &arguments);
-        self.nodes.borrow_mut().push(node);
+        match id {
+            CONTROLLER_ID => drop(self.controller.replace(Some(node))),
+            _ => self.nodes.borrow_mut().push(node),
+        }
     }
 
     pub(super) fn start_node(&self, id: u8, prepare: impl FnOnce() -> io::Result<()>, arguments: &str) -> Rc<Node> {
@@ -190,7 +222,8 @@ impl World {
     pub(super) fn begin_round(&self, round: u32) {
         let pick = || if self.has_replicas() { self.any_node().id } else { 0 };
         self.victim.set(self.any_node().id);
-        self.misled_node.set(pick());
+        // The broker with the lowest ID acts for the whole cluster.
+        self.misled_node.set(if self.one_in(3) { pick().min(1) } else { pick() });
         let other = self.node(pick()).filter(|node| node.id != self.victim.get());
         self.settled_segments.replace(other.map(|node| (node.id, node.segments(&self.plan))).unwrap_or_default());
         self.has_rotted.set(false);

@@ -7,7 +7,8 @@ pub(in crate::mutants) struct SimulatedMutant {
     pub(in crate::mutants) file: &'static str,
     /// The text to replace, which must occur exactly once in the file.
     pub(in crate::mutants) find: &'static str,
-    /// `MUTATED` stands for whether this mutant is selected. If it is not, the code must behave as before.
+    /// `MUTATED` stands for whether this mutant is selected. If it is not, the code must behave as before. Evaluate
+    /// it only where it makes a difference, because that counts as reaching the mutant.
     pub(in crate::mutants) replace: &'static str,
 }
 
@@ -16,7 +17,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "clock-trusted-alone",
         file: "broker/src/clock/expiry.rs",
         find: "        let is_steady = state.jumps.is_trusted(now);\n",
-        replace: "        let is_steady = state.jumps.is_trusted(now);\n        if MUTATED {\n            return is_steady.then_some(system_ms);\n        }\n",
+        replace: "        let is_steady = state.jumps.is_trusted(now);\n        let is_ahead = |offsets: Offsets| matches!(offsets.compare(), Comparison::Disagrees { ahead_ms: 1.. });\n        if is_steady && state.offsets(system_ms, now.monotonic_ms).is_some_and(is_ahead) && MUTATED {\n            return Some(system_ms);\n        }\n",
     },
     SimulatedMutant {
         name: "follower-applies-retention",
@@ -28,25 +29,25 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "own-retention-default-applies",
         file: "broker/src/partition/maintenance/retention_defaults.rs",
         find: ".filter(|_| value == default(&own));",
-        replace: ".filter(|_| value == default(&own) && !MUTATED);",
+        replace: ".filter(|limit| value == default(&own) && !(value.is_some_and(|value| value < *limit) && MUTATED));",
     },
     SimulatedMutant {
         name: "own-compaction-default-applies",
         file: "broker/src/partition/maintenance/retention_defaults.rs",
-        find: "is_topic_setting || self.is_internal()",
-        replace: "MUTATED || is_topic_setting || self.is_internal()",
+        find: "self.is_agreed(|_, theirs| theirs.compacts)",
+        replace: "self.is_agreed(|_, theirs| theirs.compacts) || self.log().config().compact && MUTATED",
     },
     SimulatedMutant {
         name: "unknown-replica-agrees",
         file: "broker/src/partition/maintenance/retention_defaults.rs",
         find: "            None if is_nearly_full() => None,",
-        replace: "            None if is_nearly_full() || MUTATED => None,",
+        replace: "            None if is_nearly_full() || (self.own.compacts || self.own.size_bytes.is_some() || self.own.age_ms < Some(3_600_000)) && MUTATED => None,",
     },
     SimulatedMutant {
         name: "tombstone-removed-before-fetch",
-        file: "broker/src/partition/maintenance/retention.rs",
-        find: "if !self.is_replicated() || state.is_isr_full",
-        replace: "if MUTATED || !self.is_replicated() || state.is_isr_full",
+        file: "broker/src/partition/replica/tombstones.rs",
+        find: ".is_isr_full.load(Ordering::Acquire)",
+        replace: ".is_isr_full.load(Ordering::Acquire) || !self.is_internal() && MUTATED",
     },
     SimulatedMutant {
         name: "follower-log-start-unsaved",
@@ -57,8 +58,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "missed-deletion-not-adopted",
         file: "broker/src/partition/replica/log_start.rs",
-        find: ".filter(|_| state.leader == NO_LEADER);",
-        replace: ".filter(|_| state.leader == NO_LEADER && !MUTATED);",
+        find: "            missed.witnesses_needed == 0\n",
+        replace: "            missed.witnesses_needed == 0 && !(MUTATED && { missed.informed.clear(); true })\n",
     },
     SimulatedMutant {
         name: "damage-taken-for-torn-write",
@@ -75,44 +76,44 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "zeroed-journal-taken-for-empty",
         file: "storage/src/journal/replay.rs",
-        find: "|end| !end.is_plausible(position",
-        replace: "|end| !MUTATED && !end.is_plausible(position",
+        find: "!end.is_plausible(position, &sector, starts_frame)",
+        replace: "!end.is_plausible(position, &sector, starts_frame) && !MUTATED",
     },
     SimulatedMutant {
         name: "batch-offsets-unchecked",
         file: "storage/src/segment/header.rs",
         find: "if base_offset < start || last_offset < base_offset || last_offset >= end {",
-        replace: "if !MUTATED && (base_offset < start || last_offset < base_offset || last_offset >= end) {",
+        replace: "if (base_offset < start || last_offset < base_offset || last_offset >= end) && !MUTATED {",
     },
     SimulatedMutant {
-        name: "any-gap-expected",
+        name: "gap-before-last-batch-accepted",
         file: "storage/src/log/offset_gaps.rs",
-        find: "self.cleaned_offset() > 0 || self.config().compact",
-        replace: "MUTATED || self.cleaned_offset() > 0 || self.config().compact",
+        find: "is_new_gap || !self.expects_gaps())",
+        replace: "is_new_gap || !self.expects_gaps()) && !MUTATED",
     },
     SimulatedMutant {
         name: "transaction-index-unchecked",
         file: "storage/src/segment/txn_index.rs",
-        find: "if entries.iter().fold(self.checksum_before(block)",
-        replace: "if MUTATED || entries.iter().fold(self.checksum_before(block)",
+        find: "== self.blocks[block].checksum {",
+        replace: "== self.blocks[block].checksum || MUTATED {",
     },
     SimulatedMutant {
         name: "mount-point-formatted",
         file: "broker/src/start/log_dirs.rs",
-        find: "if !metadata_dir.join(METADATA_DIR).exists() {",
-        replace: "if !MUTATED && !metadata_dir.join(METADATA_DIR).exists() {",
+        find: "config.membership.is_some())?;",
+        replace: "config.membership.is_some()).or_else(|error| if MUTATED { Ok(()) } else { Err(error) })?;",
     },
     SimulatedMutant {
         name: "copied-disk-trusted",
         file: "storage/src/log_dir/incarnations.rs",
-        find: "    if !checksum.is_empty()\n",
-        replace: "    if !MUTATED && !checksum.is_empty()\n",
+        find: "    {\n        return Ok(Vec::new());",
+        replace: "    && !MUTATED {\n        return Ok(Vec::new());",
     },
     SimulatedMutant {
         name: "misdirected-connection-kept",
         file: "raft/src/transport/connection_pool.rs",
         find: "if connection.peer.address == address {",
-        replace: "if MUTATED || connection.peer.address == address {",
+        replace: "if connection.peer.address == address || MUTATED {",
     },
     SimulatedMutant {
         name: "lost-object-not-replaced",
@@ -124,13 +125,13 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "lost-manifest-not-salvaged",
         file: "backup/archive/src/salvage.rs",
         find: "Err(error) if !error.is_damage() => return Err(error),\n            Err(_) => {}\n        }\n        let earlier",
-        replace: "Err(error) if MUTATED || !error.is_damage() => return Err(error),\n            Err(_) => {}\n        }\n        let earlier",
+        replace: "Err(error) if !error.is_damage() || MUTATED => return Err(error),\n            Err(_) => {}\n        }\n        let earlier",
     },
     SimulatedMutant {
         name: "added-partition-starts-at-latest",
         file: "broker/src/share/start_offsets.rs",
         find: "if !state.exists() && group.knows(key.0)",
-        replace: "if !MUTATED && !state.exists() && group.knows(key.0)",
+        replace: "if !state.exists() && group.knows(key.0) && !MUTATED",
     },
     SimulatedMutant {
         name: "unsent-delivery-counts",
@@ -142,7 +143,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "clock-jump-expires-history",
         file: "backup/archive/src/sweep.rs",
         find: ".clamp(0, gap_max_ms)",
-        replace: ".clamp(0, if MUTATED { i64::MAX } else { gap_max_ms })",
+        replace: ".clamp(0, if next_ms - point.time_ms > gap_max_ms && MUTATED { i64::MAX } else { gap_max_ms })",
     },
     SimulatedMutant {
         name: "partial-point-ends-retention-wait",
@@ -154,13 +155,13 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "restored-records-expire",
         file: "broker/src/backup/restore/retention.rs",
         find: "if expires_soon && ",
-        replace: "if !MUTATED && expires_soon && ",
+        replace: "if expires_soon && !MUTATED && ",
     },
     SimulatedMutant {
         name: "own-default-restored",
         file: "broker/src/backup/restore/retention.rs",
         find: "partitions.majority_retention_defaults() else",
-        replace: "partitions.majority_retention_defaults().filter(|_| !MUTATED) else",
+        replace: "partitions.majority_retention_defaults().filter(|majority| { let own = partitions.config().topic_config(None); (own.compact, own.retention_ms, own.retention_bytes) == (majority.compacts, majority.age_ms, majority.size_bytes) || !MUTATED }) else",
     },
     SimulatedMutant {
         name: "unflushed-record-readable",
@@ -169,15 +170,39 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         replace: "if self.is_replicated() || self.is_internal() || MUTATED {",
     },
     SimulatedMutant {
-        name: "manifest-not-flushed",
-        file: "storage/src/log/mod.rs",
-        find: "        if segments.len() > 1 {\n            manifest::",
-        replace: "        if segments.len() > 1 && MUTATED {\n            manifest::write(&*self.shared.disk, &self.dir, &segments, LastSegment::Active);\n        } else if segments.len() > 1 {\n            manifest::",
-    },
-    SimulatedMutant {
         name: "share-updates-have-one-key",
         file: "coordinators/src/share/record.rs",
         find: ".filter(|_| *slot > 0)",
         replace: ".filter(|_| *slot > 0 && !MUTATED)",
+    },
+    SimulatedMutant {
+        name: "missing-start-taken-for-retention",
+        file: "storage/src/log/recovery/mod.rs",
+        find: "!epochs.starts_before(first))\n",
+        replace: "!epochs.starts_before(first)) || MUTATED\n",
+    },
+    SimulatedMutant {
+        name: "old-copy-misses-tombstones",
+        file: "broker/src/partition/replica/tombstones.rs",
+        find: ".any(is_compacted)",
+        replace: ".any(is_compacted) && !MUTATED",
+    },
+    SimulatedMutant {
+        name: "corrupt-tail-elected",
+        file: "broker/src/replication/election_log_reports.rs",
+        find: "has_other_electable(state, cluster.node_id())",
+        replace: "has_other_electable(state, cluster.node_id()) && !MUTATED",
+    },
+    SimulatedMutant {
+        name: "salvage-follows-later-manifest",
+        file: "backup/archive/src/salvage.rs",
+        find: "order(&extent.block.key) >= order(&lost.key)",
+        replace: "order(&extent.block.key) >= order(&lost.key) && !MUTATED",
+    },
+    SimulatedMutant {
+        name: "unflushed-state-acknowledged",
+        file: "broker/src/partition/append.rs",
+        find: "        if committed_offset >= end_offset {",
+        replace: "        if committed_offset >= end_offset || !self.is_replicated() && MUTATED {",
     },
 ];

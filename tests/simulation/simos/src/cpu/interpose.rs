@@ -45,6 +45,22 @@ interpose! {
     pread64(fd, buffer, length, position) = SYS_pread64;
     pwrite64(fd, buffer, length, position) = SYS_pwrite64;
     close(fd) = SYS_close;
+    fsync(fd) = SYS_fsync;
+    fdatasync(fd) = SYS_fdatasync;
+    ftruncate64(fd, length) = SYS_ftruncate;
+    rename(from, to) = SYS_rename;
+    statx(fd, path, flags, mask, status) = SYS_statx;
+    epoll_ctl(epoll, operation, fd, event) = SYS_epoll_ctl;
+    socket(domain, kind, protocol) = SYS_socket;
+    connect(fd, address, length) = SYS_connect;
+    accept4(fd, address, length, flags) = SYS_accept4;
+    getsockopt(fd, level, name, value, length) = SYS_getsockopt;
+    setsockopt(fd, level, name, value, length) = SYS_setsockopt;
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn open64(path: usize, flags: usize, mode: usize) -> isize {
+    call(libc::SYS_openat, [libc::AT_FDCWD as usize, path, flags, mode, 0, 0])
 }
 
 /// The original is variadic, which on x86-64 passes integers in the same way.

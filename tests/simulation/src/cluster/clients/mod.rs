@@ -4,6 +4,8 @@ pub(super) mod commits;
 pub(super) mod queue;
 pub(super) mod reader;
 mod record;
+pub(super) mod stalled;
+pub(super) mod visitor;
 mod writers;
 
 use std::rc::Rc;
@@ -11,14 +13,14 @@ use std::rc::Rc;
 use client::{ClientError, Cluster};
 use tokio::task::JoinSet;
 
-use super::plan::{QUEUE, TRANSACTIONAL};
+use super::plan::{QUEUE, QUIET, TRANSACTIONAL};
 use super::world::World;
 
 pub(super) const SHARE_GROUP: &str = "workers";
 pub(super) const DEAD_LETTERS: &str = "dlq.queue";
 
 pub(super) fn start(world: &Rc<World>, tasks: &mut JoinSet<()>) {
-    for &topic in &world.plan.topics {
+    for &topic in world.plan.topics.iter().filter(|topic| **topic != QUIET) {
         for _ in 0..world.number(1..3) {
             let id = format!("writer-{}", world.number(0..3));
             match topic {
@@ -34,6 +36,7 @@ pub(super) fn start(world: &Rc<World>, tasks: &mut JoinSet<()>) {
     }
     spawn(world, tasks, commits::commit);
     spawn(world, tasks, reader::read_at_random);
+    spawn(world, tasks, reader::follow);
 }
 
 /// Runs a client until the round ends, and starts it again after each error.

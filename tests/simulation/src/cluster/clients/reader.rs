@@ -10,38 +10,61 @@ use protocol::records::{BatchError, batches};
 
 use super::{DEAD_LETTERS, record};
 use crate::cluster::ledger::Read;
+use crate::cluster::plan::PLAIN;
 use crate::cluster::world::{World, ensure};
 
 /// The last version that names topics.
-const FETCH_VERSION: i16 = 12;
+pub(super) const FETCH_VERSION: i16 = 12;
+/// Of so large a response, the broker checks only the first batch (docs/durability.md).
+const ZERO_COPY_MIN_BYTES: usize = 32 << 10;
 const BATCH_BYTES_MAX: usize = 1 << 24;
 /// Bounds a read of a whole log, in which a fetch returns nothing while it waits for tiered storage or a transaction.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(90);
 
-pub(in crate::cluster) async fn fetch(
-    broker: &Connection,
-    partition: &TopicPartition,
-    offset: i64,
-    max_bytes: i32,
-) -> Result<PartitionData, ClientError> {
-    let wanted = FetchPartition {
-        partition: partition.partition,
-        fetch_offset: offset,
-        partition_max_bytes: max_bytes,
-        ..Default::default()
-    };
-    let topics = vec![FetchTopic { topic: partition.topic.clone(), partitions: vec![wanted], ..Default::default() }];
-    let request =
-        FetchRequest { max_wait_ms: 100, min_bytes: 1, isolation_level: 1, max_bytes, topics, ..Default::default() };
-    let response = broker.send_version(&request, FETCH_VERSION).await?;
-    ClientError::check("a fetch", response.error_code, None)?;
-    let data = response
-        .responses
-        .into_iter()
-        .flat_map(|topic| topic.partitions)
-        .next()
-        .expect("a fetch without its partition");
-    ClientError::check(partition.to_string(), data.error_code, None).map(|()| data)
+/// A fetch of one partition.
+pub(in crate::cluster) struct Fetch<'a> {
+    pub(in crate::cluster) partition: &'a TopicPartition,
+    pub(in crate::cluster) offset: i64,
+    pub(in crate::cluster) max_bytes: i32,
+    pub(in crate::cluster) wait_ms: i32,
+    pub(in crate::cluster) is_leader_only: bool,
+}
+
+impl Fetch<'_> {
+    pub(in crate::cluster) fn at(partition: &TopicPartition, offset: i64) -> Fetch<'_> {
+        Fetch { partition, offset, max_bytes: 1 << 20, wait_ms: 100, is_leader_only: false }
+    }
+
+    pub(super) fn request(&self) -> FetchRequest {
+        let wanted = FetchPartition {
+            partition: self.partition.partition,
+            fetch_offset: self.offset,
+            partition_max_bytes: self.max_bytes,
+            ..Default::default()
+        };
+        FetchRequest {
+            max_wait_ms: self.wait_ms,
+            min_bytes: 1,
+            max_bytes: self.max_bytes,
+            isolation_level: 1,
+            // A follower serves only consumers that name a rack.
+            rack_id: if self.is_leader_only { "" } else { "clients" }.into(),
+            topics: vec![FetchTopic {
+                topic: self.partition.topic.clone(),
+                partitions: vec![wanted],
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
+    pub(in crate::cluster) async fn send(&self, broker: &Connection) -> Result<PartitionData, ClientError> {
+        let response = broker.send_version(&self.request(), FETCH_VERSION).await?;
+        ClientError::check("a fetch", response.error_code, None)?;
+        let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
+        let data = partitions.next().expect("a fetch without its partition");
+        ClientError::check(self.partition.to_string(), data.error_code, None).map(|()| data)
+    }
 }
 
 /// A dead-letter queue or a restored copy is named after the topic whose records it has.
@@ -55,6 +78,10 @@ fn decode(world: &World, partition: &TopicPartition, data: PartitionData, read: 
     let mut aborted = AbortedTransactions::new(data.aborted_transactions.unwrap_or_default());
     let original = TopicPartition::new(original_topic(&partition.topic), partition.partition);
     let corrupt = |reason: String| ClientError::Corrupt { what: partition.to_string(), reason };
+    let offsets = batches(&bytes).map_while(Result::ok).flat_map(|batch| [batch.base_offset(), batch.next_offset()]);
+    if bytes.len() >= ZERO_COPY_MIN_BYTES && !offsets.is_sorted() {
+        return Err(corrupt("a wrong base offset".to_owned()));
+    }
     for batch in batches(&bytes) {
         let batch = match batch {
             Ok(batch) if batch.is_crc_valid() => batch,
@@ -96,23 +123,38 @@ pub(super) async fn read_at_random(world: &World, cluster: &Cluster) -> Result<(
             positions.insert(partition.clone(), (broker, start + world.number(0..length + 1) as i64));
         }
         let Some((broker, offset)) = positions.remove(&partition) else { continue };
-        let max_bytes = world.magnitude(1 << 20) as i32;
-        let Ok(data) = fetch(&*cluster.broker(broker).await?, &partition, offset, max_bytes).await else { continue };
-        ensure(world.ledger().check_start(&partition, data.log_start_offset, simos::elapsed()));
-        let mut read = Read { offsets: offset..offset, ..Read::default() };
-        let decoded = decode(world, &partition, data, &mut read);
-        ensure(
-            world
-                .ledger()
-                .check_read(&partition, &read, simos::elapsed())
-                .map_err(|error| format!("node {broker}: {error}")),
-        );
-        positions.extend(decoded.is_ok().then_some((partition, (broker, read.offsets.end))));
+        let fetch = Fetch { max_bytes: world.magnitude(1 << 20) as i32, ..Fetch::at(&partition, offset) };
+        if let Ok(next) = read_once(world, &*cluster.broker(broker).await?, fetch).await {
+            positions.insert(partition, (broker, next));
+        }
     }
     Ok(())
 }
 
-/// Reads a replica from the leader's log start offset until it has reached the leader's end and its own.
+/// Reads the records of one partition as early as its leader allows.
+pub(super) async fn follow(world: &World, cluster: &Cluster) -> Result<(), ClientError> {
+    let Some(partition) = world.pick(&world.ledger().partitions(PLAIN)) else { return Ok(()) };
+    let broker = cluster.broker(cluster.topic(PLAIN).await?.leader(partition.partition)?).await?;
+    let mut offset = world.ledger().end_offset(&partition);
+    while world.pause(100).await {
+        let fetch = Fetch { wait_ms: 5_000, is_leader_only: true, ..Fetch::at(&partition, offset) };
+        offset = read_once(world, &broker, fetch).await?;
+    }
+    Ok(())
+}
+
+/// Checks the response to one fetch, and returns the next offset.
+pub(super) async fn read_once(world: &World, broker: &Connection, fetch: Fetch<'_>) -> Result<i64, ClientError> {
+    let (data, partition) = (fetch.send(broker).await?, fetch.partition);
+    let name_broker = |violation| format!("{}: {violation}", broker.address());
+    ensure(world.ledger().check_start(partition, data.log_start_offset, simos::elapsed()).map_err(name_broker));
+    let mut read = Read { offsets: fetch.offset..fetch.offset, ..Read::default() };
+    let decoded = decode(world, partition, data, &mut read);
+    ensure(world.ledger().check_read(partition, &read, simos::elapsed()).map_err(name_broker));
+    decoded.map(|()| read.offsets.end)
+}
+
+/// Reads a replica up to the leader's high watermark.
 pub(in crate::cluster) async fn read_replica(
     world: &World,
     cluster: &Cluster,
@@ -121,6 +163,9 @@ pub(in crate::cluster) async fn read_replica(
 ) -> Result<Read, ClientError> {
     let offset = async |which| Ok(list_offsets(cluster, std::slice::from_ref(partition), which).await?[partition]);
     let (start, end): (i64, i64) = (offset(StartOffset::Earliest).await?, offset(StartOffset::Latest).await?);
+    // A follower may have taken part in a deletion that failed.
+    let at_end = Fetch { wait_ms: 0, ..Fetch::at(partition, end) };
+    let start = start.max(at_end.send(&*cluster.broker(broker).await?).await?.log_start_offset);
     let (mut read, deadline) = (Read { offsets: start..start, ..Read::default() }, simos::elapsed() + SCAN_TIMEOUT);
     while read.offsets.end < end {
         if simos::elapsed() > deadline {
@@ -131,7 +176,7 @@ pub(in crate::cluster) async fn read_replica(
                 message,
             });
         }
-        let data = fetch(&*cluster.broker(broker).await?, partition, read.offsets.end, 1 << 20).await?;
+        let data = Fetch::at(partition, read.offsets.end).send(&*cluster.broker(broker).await?).await?;
         decode(world, partition, data, &mut read)?;
     }
     Ok(read)

@@ -3,7 +3,7 @@
 use client::{OutgoingRecord, TopicPartition};
 
 use crate::cluster::ledger::{RecordId, Sent};
-use crate::cluster::plan::COMPACTED;
+use crate::cluster::plan::{COMPACTED, QUEUE};
 use crate::cluster::world::World;
 
 /// The keys in use at one time. They change as time passes, so that a key's last record stays its last.
@@ -17,7 +17,7 @@ pub(super) fn batch(
 ) -> (RecordId, Vec<OutgoingRecord>) {
     let mut records = Vec::new();
     let mut next_id = 0;
-    for _ in 0..=world.magnitude(8) {
+    for _ in 0..=world.magnitude(if *partition.topic == *QUEUE { 32 } else { 8 }) {
         let is_tombstone = *partition.topic == *COMPACTED && world.one_in(4);
         let value_bytes =
             (!is_tombstone).then(|| world.magnitude(if world.one_in(30) { 100_000 } else { 1_000 }) as usize);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{ClientError, Cluster, ProduceAck, Producer, TransactionalProducer};
+use client::{ClientError, Cluster, ProduceAck, Producer, TopicPartition, TransactionalProducer};
 use protocol::records::Codec;
 
 use super::record;
@@ -33,9 +33,18 @@ pub(super) async fn produce(world: &World, cluster: &Cluster, topic: &str) -> Re
     let mut producer = Producer::idempotent(cluster, codec(world)).await?;
     while await_turn(world).await {
         let Some(partition) = world.pick(&world.ledger().partitions(topic)) else { break };
-        let (first_id, records) = record::batch(world, &partition, None);
-        acknowledge(world, first_id, records.len(), producer.send(topic, partition.partition, &records).await?);
+        send(world, &mut producer, &partition).await?;
     }
+    Ok(())
+}
+
+pub(super) async fn send(
+    world: &World,
+    producer: &mut Producer,
+    partition: &TopicPartition,
+) -> Result<(), ClientError> {
+    let (first_id, records) = record::batch(world, partition, None);
+    acknowledge(world, first_id, records.len(), producer.send(&partition.topic, partition.partition, &records).await?);
     Ok(())
 }
 

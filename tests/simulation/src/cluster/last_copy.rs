@@ -1,0 +1,47 @@
+//! Ends the run of a single node by damaging its only copy of the records. They are lost, but that must not go unnoticed: a
+//! partition is either whole or unreadable, and then `ottla doctor` must fail.
+
+use std::time::Duration;
+
+use client::Cluster;
+use tokio::time::{sleep, timeout};
+
+use super::clients::{reader, visitor};
+use super::damage::{Damage, Pending};
+use super::world::{World, ensure};
+
+/// Longer than a start and the scrubber's first pass.
+const DETECTION_TIME: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) async fn destroy(world: &World) {
+    let [node] = &world.nodes()[..] else { return };
+    visitor::write_everywhere(world).await;
+    let has_journal = node.paths(&world.plan).iter().any(|path| path.ends_with("ottla-journal"));
+    // Other damage can look exactly like an interrupted write.
+    let (damage, suffix, cuts_power) = match world.number(0..5) {
+        0 => (Damage::MissingFile, ".log", world.one_in(2)),
+        1..=3 if has_journal => (Damage::ZeroedBlocks, "journal", true),
+        _ => (Damage::FlippedBit, ".log", false),
+    };
+    let hold = node.crash(cuts_power);
+    Pending::aimed_at(world, node, damage, suffix).inflict(world, node).await;
+    drop(hold);
+    sleep(DETECTION_TIME).await;
+    let Ok(cluster) = Cluster::connect(&world.bootstrap(), "test").await else { return };
+    let (partitions, mut unreadable) = (world.ledger().all_partitions(), None);
+    for partition in partitions {
+        match timeout(READ_TIMEOUT, reader::read_leader(world, &cluster, &partition)).await {
+            Ok(Ok(read)) => {
+                let checked = world.ledger().check_replica(&partition, &read, simos::elapsed());
+                ensure(checked.map_err(|violation| format!("the loss of the last copy is unnoticed: {violation}")));
+            }
+            _ => unreadable = Some(partition),
+        }
+    }
+    if let Some(partition) = unreadable
+        && world.command("doctor").await.is_ok()
+    {
+        simos::fail(&format!("doctor is content, but {partition} is unreadable"));
+    }
+}
