@@ -6,6 +6,7 @@ mod incarnations;
 mod journal_damage;
 mod quarantine;
 mod relocation;
+mod retired_dirs;
 mod rollback;
 mod truncations;
 
@@ -14,7 +15,6 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use protocol::Uuid;
 use tracing::warn;
@@ -39,20 +39,13 @@ use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
 use crate::segment::mmap_budget::MapBudget;
 use crate::topic_partition::TopicPartition;
-use crate::{Deletion, removal};
 
 pub use quarantine::DamagedCopy;
+pub(crate) use retired_dirs::aside_name;
 use truncations::Truncations;
 
 const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
-const DELETE_SUFFIX: &str = "-delete";
-const STRAY_SUFFIX: &str = "-stray";
-/// The warning that is logged at each start while there are partition directories that belong to no topic.
-const STRAYS_WARNING: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
-     need its records";
-/// The maximum file name length on common file systems.
-const NAME_MAX_BYTES: usize = 255;
 
 /// A partition directory that was found on disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -334,136 +327,8 @@ impl LogDir {
         Ok(PartitionLog::new(shared, partition.clone(), topic_id, dir, config, recovered))
     }
 
-    /// Renames an existing partition directory that does not belong to the topic being opened. A directory with another
-    /// topic ID is marked for deletion, because a name can be reused only after its topic was deleted. A directory with
-    /// records but no topic ID is kept as a stray directory.
-    fn move_foreign_dir(&self, partition: &TopicPartition, dir: &Path, has_topic_id: bool) -> Result<(), StorageError> {
-        let disk = &*self.shared.disk;
-        match disk.list(dir) {
-            Ok(_) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                self.shared.checkpoints.remove(partition);
-                return Ok(());
-            }
-            Err(error) => return Err(StorageError::io("list", dir)(error)),
-        }
-        let stray = Deletion::Stray { may_have_records: may_have_records(disk, dir), is_name_reused: has_topic_id };
-        let suffix = if stray.is_safe() { DELETE_SUFFIX } else { STRAY_SUFFIX };
-        let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
-        self.shared.inventory.mark_removed(disk, partition);
-        warn!(
-            log = %dir.display(), aside = %aside.display(),
-            "partition directory set aside: its topic id does not match the topic"
-        );
-        Ok(())
-    }
-
     fn needs_recovery(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
         lock(&self.needs_recovery)
-    }
-
-    /// Deletes a log by durably renaming its directory. [`LogDir::remove_deleted`] removes the files later.
-    pub fn delete_log(&self, log: &PartitionLog) -> Result<(), StorageError> {
-        if log.close_for_deletion() && log.path().starts_with(&self.path) {
-            self.shared.inventory.mark_removed(&*self.shared.disk, log.partition());
-            drop(self.rename_aside(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
-        }
-        Ok(())
-    }
-
-    /// Renames a directory that belongs to no topic, keeping its records, and returns the new path. A directory
-    /// without records, as left by a power failure before a log's first flush, is deleted instead and `None` is
-    /// returned.
-    pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
-        let may_have_records = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
-        let is_kept = !Deletion::Stray { may_have_records, is_name_reused: false }.is_safe();
-        // The inventory records which topic ID each partition directory should have. Mark the entry as removed only if
-        // it has this directory's ID. An entry with another ID is kept as evidence that the other topic's directory is
-        // missing.
-        let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
-        if recorded.is_some() && recorded == self.stored_topic_id(partition)? {
-            self.shared.inventory.mark_removed(&*self.shared.disk, partition);
-        }
-        let suffix = if is_kept { STRAY_SUFFIX } else { DELETE_SUFFIX };
-        Ok(Some(self.rename_aside(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
-    }
-
-    /// Deletes stray directories (partition directories that were renamed because they belong to no topic) if they have
-    /// no records, and logs a warning about the others.
-    fn check_strays(&self) -> Result<(), StorageError> {
-        let disk = &*self.shared.disk;
-        let mut kept = Vec::new();
-        for (name, is_dir) in disk.list(&self.path).map_err(StorageError::io("list", &self.path))? {
-            if !is_dir || !is_aside_name(&name, STRAY_SUFFIX) {
-                continue;
-            }
-            let dir = self.path.join(&name);
-            let stray = Deletion::Stray { may_have_records: may_have_records(disk, &dir), is_name_reused: false };
-            if !stray.is_safe() {
-                kept.push(name);
-            } else if let Err(error) = removal::remove_dir(disk, &dir, stray) {
-                warn!(dir = %dir.display(), %error, "failed to remove an empty partition directory");
-            }
-        }
-        if let Some(first) = kept.first() {
-            let (dir, count) = (self.path.display(), kept.len());
-            warn!(%dir, count, first, "{STRAYS_WARNING}");
-        }
-        Ok(())
-    }
-
-    fn rename_aside(&self, partition: &TopicPartition, suffix: &str, delay: Duration) -> Result<PathBuf, StorageError> {
-        let disk = &*self.shared.disk;
-        let dir = self.path.join(partition.to_string());
-        let renamed = self.path.join(aside_name(partition, suffix));
-        if !delay.is_zero() {
-            // Register the delay before the rename. Otherwise a concurrent `remove_pending` could see the renamed
-            // directory and remove it at once.
-            self.shared.pending_deletes.add_dir(renamed.clone(), delay);
-        }
-        disk.rename(&dir, &renamed).map_err(StorageError::io("rename", &dir))?;
-        self.shared.checkpoints.remove(partition);
-        self.needs_recovery().remove(partition);
-        disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))?;
-        Ok(renamed)
-    }
-
-    /// Removes deleted segments and logs whose `file.delete.delay.ms` has passed, including directories deleted before
-    /// a crash.
-    pub fn remove_deleted(&self) -> Result<(), StorageError> {
-        self.remove_pending(false)
-    }
-
-    /// Like [`LogDir::remove_deleted`], but ignores the delay in order to free disk space.
-    pub fn remove_all_deleted(&self) -> Result<(), StorageError> {
-        self.remove_pending(true)
-    }
-
-    /// Returns when the next pending deletion is due, if there is one.
-    pub fn next_removal(&self) -> Option<Instant> {
-        self.shared.pending_deletes.next_due()
-    }
-
-    fn remove_pending(&self, ignore_delay: bool) -> Result<(), StorageError> {
-        let _guard = lock(&self.removing);
-        let disk = &*self.shared.disk;
-        // A file that cannot be removed stays until the next start, and does not prevent the other removals.
-        let files = self.shared.pending_deletes.take_due(ignore_delay);
-        let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
-        let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
-        // Get the directories that are not yet due only after the listing. A directory is registered as pending before
-        // it is renamed for deletion, so in this order none that was just renamed is removed early.
-        let not_due = self.shared.pending_deletes.dirs();
-        for (name, is_dir) in names {
-            if is_dir && is_aside_name(&name, DELETE_SUFFIX) {
-                let dir = self.path.join(name);
-                if !not_due.contains(&dir) {
-                    removal::remove_dir(disk, &dir, Deletion::Renamed { path: &dir })
-                        .map_err(StorageError::io("remove", &dir))?;
-                }
-            }
-        }
-        removed.into_iter().collect()
     }
 
     /// Writes recovery points, log start offsets and restart points (positions in an active segment from which recovery
@@ -535,36 +400,6 @@ impl LogDir {
     }
 }
 
-/// Returns a name for a directory that is set aside. The name is unique, because a recreated topic can be deleted
-/// again before the first directory is removed. The topic is shortened to fit the file name limit.
-pub(crate) fn aside_name(partition: &TopicPartition, suffix: &str) -> String {
-    let unique = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_nanos());
-    let tail = format!("-{}.{unique:032x}{suffix}", partition.index);
-    let topic_max_bytes = NAME_MAX_BYTES.saturating_sub(tail.len());
-    let topic = &partition.topic[..partition.topic.floor_char_boundary(topic_max_bytes)];
-    format!("{topic}{tail}")
-}
-
-/// Matches `topic-3.<32 hex digits>` followed by `suffix`. Other directories that merely end in the suffix must not be
-/// removed.
-fn is_aside_name(name: &str, suffix: &str) -> bool {
-    let unique = name.strip_suffix(suffix).and_then(|name| name.rsplit_once('.'));
-    unique.is_some_and(|(_, unique)| unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit()))
-}
-
-/// Whether a partition directory may contain records; true if it cannot be read. A crash during creation leaves no
-/// segments or only empty segments.
-fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
-    let is_non_empty =
-        |name: &str| disk.open(&dir.join(name), false).and_then(|file| file.is_empty()).map(|empty| !empty);
-    // After an interrupted compaction, a `.swap` file holds the records of all the segments that it replaces.
-    let is_data_file = |name: &str| name.ends_with(".log") || name.ends_with(".log.swap");
-    match disk.list(dir) {
-        Ok(names) => names.iter().any(|(name, _)| is_data_file(name) && is_non_empty(name).unwrap_or(true)),
-        Err(_) => true,
-    }
-}
-
 /// Parses `topic-3` as partition 3 of `topic`. The topic may contain hyphens.
 pub(crate) fn parse_dir_name(name: &str) -> Option<TopicPartition> {
     let (topic, index) = name.rsplit_once('-')?;
@@ -586,17 +421,6 @@ mod tests {
         }
         for name in ["orders", "orders-01", "orders-+1", "orders-", "-1", "orders-99999999999"] {
             assert_eq!(parse_dir_name(name), None, "{name}");
-        }
-    }
-
-    #[test]
-    fn aside_name_of_the_longest_topic_fits_the_file_name_limit() {
-        let partition = TopicPartition { topic: "t".repeat(249).into(), index: 12 };
-        let name = aside_name(&partition, DELETE_SUFFIX);
-        assert_eq!(name.len(), NAME_MAX_BYTES);
-        assert!(is_aside_name(&name, DELETE_SUFFIX) && parse_dir_name(&name).is_none());
-        for (name, suffix) in [("holiday.photos-delete", DELETE_SUFFIX), ("x.y-stray", STRAY_SUFFIX)] {
-            assert!(!is_aside_name(name, suffix), "{name}");
         }
     }
 }

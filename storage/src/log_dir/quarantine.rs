@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{LogDir, aside_name, is_aside_name, parse_dir_name};
+use super::retired_dirs::{aside_name, is_aside_name};
+use super::{LogDir, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
 use crate::file_io::remove_records;

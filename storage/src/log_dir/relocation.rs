@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use protocol::Uuid;
 
-use super::{DELETE_SUFFIX, LogDir, aside_name, is_aside_name};
+use super::LogDir;
+use super::retired_dirs::{DELETE_SUFFIX, aside_name, is_aside_name};
 use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::log::future_log::FutureLog;

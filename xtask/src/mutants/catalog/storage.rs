@@ -165,7 +165,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "closed-segment-not-flushed",
-        file: "storage/src/log/mod.rs",
+        file: "storage/src/log/roll.rs",
         find: "                active.flush(disk)?;\n",
         replace: "",
         package: "storage",
@@ -175,7 +175,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "new-segment-without-directory-fsync",
-        file: "storage/src/log/mod.rs",
+        file: "storage/src/log/roll.rs",
         find: "            disk.sync_dir(&self.dir).map_err(StorageError::io(\"flush\", &self.dir))?;\n            }\n            Ok(Arc::new(next))",
         replace: "            }\n            Ok(Arc::new(next))",
         package: "storage",
@@ -255,7 +255,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "checkpoints-of-the-deleted-topic-kept",
-        file: "storage/src/log/mod.rs",
+        file: "storage/src/log/roll.rs",
         find: "        self.shared.checkpoints.remove_durably(disk, &self.partition)?;\n",
         replace: "",
         package: "storage",
@@ -435,7 +435,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "unidentified-partition-deleted",
-        file: "storage/src/log_dir/mod.rs",
+        file: "storage/src/log_dir/retired_dirs.rs",
         find: "        let is_kept = !Deletion",
         replace: "        let is_kept = self.clean && !Deletion",
         package: "storage",
@@ -445,7 +445,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "only-copy-swap-file-deleted",
-        file: "storage/src/log_dir/mod.rs",
+        file: "storage/src/log_dir/retired_dirs.rs",
         find: " || name.ends_with(\".log.swap\")",
         replace: "",
         package: "storage",
@@ -455,7 +455,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "set-aside-log-deleted-at-restart",
-        file: "storage/src/log_dir/mod.rs",
+        file: "storage/src/log_dir/retired_dirs.rs",
         find: "may_have_records: may_have_records(disk, &dir)",
         replace: "may_have_records: self.clean && may_have_records(disk, &dir)",
         package: "storage",
