@@ -68,6 +68,8 @@ struct FollowerProgress {
     /// The time at which the follower left the ISR, set only if its broker was alive and this leader had not proposed
     /// the removal. Such a follower may have a failed disk, so `is_eligible` delays its return.
     left_isr_ms: Option<u64>,
+    /// The follower's log start offset, if it must match the leader's.
+    log_start: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -161,7 +163,8 @@ impl PartitionLeader {
             // A new ISR member gets the full `replica.lag.time.max.ms` to catch up.
             let joins_isr = assignment.isr.contains(&id) && !old.isr.contains(&id);
             let caught_up_ms = if joins_isr { Some(now_ms) } else { caught_up_ms };
-            FollowerProgress { replica: *replica, last_fetch, caught_up_ms, left_isr_ms }
+            let log_start = previous.and_then(|previous| previous.log_start);
+            FollowerProgress { replica: *replica, last_fetch, caught_up_ms, left_isr_ms, log_start }
         });
         self.followers = followers.collect();
         self.assignment = assignment;
@@ -235,6 +238,13 @@ impl PartitionLeader {
         follower.last_fetch = Some(LastFetch { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });
         self.advance_high_watermark(now_ms);
         FetchDecision::Read
+    }
+
+    /// Records the log start offset of an accepted fetch. A follower joins the ISR only once that has reached the leader's,
+    /// or its election would bring deleted records back. Pass `None` if each replica has its own log start offset.
+    pub fn on_follower_log_start(&mut self, broker_id: i32, log_start: Option<i64>) {
+        let follower = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == broker_id);
+        follower.into_iter().for_each(|follower| follower.log_start = log_start);
     }
 
     /// Whether the follower repeats its previous fetch offset although records were available, which means that it did
@@ -327,6 +337,7 @@ impl PartitionLeader {
             let min_offset = self.high_watermark.max(self.epoch_start);
             follower.is_eligible(since_ms)
                 && follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= min_offset)
+                && follower.log_start.is_none_or(|start| start >= self.log.start)
         };
         let change = self.isr_change(belongs_in_isr);
         let is_same = change.isr.len() == self.assignment.isr.len()

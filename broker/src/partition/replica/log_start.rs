@@ -1,9 +1,9 @@
 //! Keeps an acknowledged DeleteRecords in effect, whichever replica leads after a crash.
 //!
-//! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset. A
-//! replica that was out of sync can still win an election against one of those, if their logs end at the same offset.
-//! It then adopts the log start offset from that replica. A replica that was in sync but has lost its checkpoint adopts an
-//! offset only if two others have it, so that what one replica trimmed on its own does not spread.
+//! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset, and
+//! no other joins the ISR without it. A replica that was out of sync can still win an election against one of those, if
+//! their logs end at the same offset. It then adopts the log start offset from that replica. A replica that was in sync but
+//! has lost its checkpoint adopts an offset only if two others have it, so that what one trimmed on its own does not spread.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

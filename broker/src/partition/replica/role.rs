@@ -309,6 +309,9 @@ impl Partition {
             let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
             if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
+                // Each replica of a tiered partition evicts for itself, and the metadata has the log start offset.
+                let common_start = Some(log_start).filter(|_| !self.is_tiering_enabled());
+                leader_state.leader.on_follower_log_start(fetch.replica.broker_id, common_start);
             }
             decision
         });
