@@ -172,7 +172,8 @@ impl FollowerSession {
             let key = (topic, targets.partition);
             let order = state.next_order;
             state.next_order += 1;
-            let last_sent = state.positions.get(&key).and_then(|known| known.last_sent);
+            // The follower ignores the responses to its earlier positions, so the next one must repeat the offsets.
+            let last_sent = state.positions.get(&key).and_then(|known| known.last_sent).map(|(_, start)| (-1, start));
             state.positions.insert(key, SessionPartition { target: targets, last_sent, order, set_by_request });
         }
     }
@@ -315,6 +316,16 @@ mod tests {
         let sessionless = sessions.start_fetch(request(new.id(), -1, vec![target(0, 5)])).unwrap().session;
         assert_eq!(sessionless.id(), 0);
         assert_eq!(error_for(new.id(), 1), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+    }
+
+    #[test]
+    fn offsets_are_repeated_for_a_position_that_is_sent_again() {
+        let (sessions, key) = (FollowerSessions::new(1), (Uuid::ZERO, 0));
+        let id = sessions.start_fetch(request(0, 0, vec![target(0, 5)])).unwrap().session.id();
+        let ignored = sessions.start_fetch(request(id, 1, Vec::new())).unwrap();
+        assert!(ignored.record_response(key, offsets(5, 5, false)));
+        let next = sessions.start_fetch(request(id, 2, vec![target(0, 5)])).unwrap();
+        assert!(next.record_response(key, offsets(5, 5, false)) && !next.record_response(key, offsets(5, 5, false)));
     }
 
     #[test]
