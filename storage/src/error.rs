@@ -84,6 +84,12 @@ impl StorageError {
         let path = path.to_owned();
         move |source| StorageError::Io { operation, path, source }
     }
+
+    /// Whether the operation failed for lack of space.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        matches!(self, StorageError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded))
+    }
 }
 
 /// Why a batch was not appended. Nothing was written.

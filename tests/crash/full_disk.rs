@@ -1,7 +1,7 @@
 //! Fills a small private file system and kills the broker while it is full. Uses ext4 if loop devices are available,
 //! and tmpfs wherever mounting is permitted.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -136,6 +136,26 @@ async fn fill_kill_and_recover(mount: &str, reserve: &str) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(read_partition(&cluster, "kept", 0).await.unwrap().records.len(), 2);
+}
+
+#[tokio::test]
+async fn records_are_deleted_although_another_program_has_taken_all_space() {
+    for mount in [MOUNT_EXT4, MOUNT_TMPFS] {
+        let Some(disk) = SmallDisk::mount(mount) else { return };
+        let broker = disk.start(&[]);
+        let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+        create_topic(&cluster, "full", 1, &[]).await;
+        for index in 0..10 {
+            send_once(&cluster, "full", &value(index)).await.unwrap();
+        }
+        let path = format!("/proc/{}/root{}/filler", disk.holder.id(), disk.directory.path().display());
+        let mut filler = std::fs::File::create(path).unwrap();
+        assert!((0..DISK_BYTES / 1024).any(|_| filler.write_all(&[1; 1024]).is_err()));
+        let purge = ["topic", "purge", "full", "--partition", "0", "--before", "10", "-b", &broker.address];
+        let output = Command::new(ottla_path()).args(purge).output().unwrap();
+        assert!(output.status.success(), "{output:?}\n{}", broker.log());
+        assert_eq!(send_once(&cluster, "full", b"after").await.unwrap().base_offset, 10);
+    }
 }
 
 #[tokio::test]

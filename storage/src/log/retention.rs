@@ -2,6 +2,9 @@
 //!
 //! The log start offset moves first, and segments are then removed oldest first, so the remaining segments always form
 //! a contiguous log.
+//!
+//! Deleting is the remedy for a full disk, so it needs no free space. What cannot be written first is written once the
+//! segments are gone.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,6 +14,7 @@ use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::metadata_files::manifest::{LastSegment, Manifest};
 use crate::mutex::lock;
+use crate::producers::snapshot_path;
 use crate::segment::Segment;
 use crate::{Deletion, removal};
 
@@ -32,13 +36,7 @@ impl PartitionLog {
         let mut writer = lock(&self.writer);
         self.check_open()?;
         let start = self.log_start_offset().max(offset.min(self.log_end_offset()));
-        self.move_log_start(&writer, start)?;
-        let active_has_records = self.segments().last().is_some_and(|active| active.size() > 0);
-        if start == self.log_end_offset() && active_has_records {
-            self.roll(&mut writer, now_ms)?;
-        }
-        let delete_count = self.count_segments_below(start);
-        self.delete_oldest_segments(delete_count)?;
+        self.delete_below(&mut writer, start, Some(now_ms))?;
         Ok(start)
     }
 
@@ -47,14 +45,31 @@ impl PartitionLog {
         self.segments().windows(2).take_while(|pair| pair[1].base_offset() <= start).count()
     }
 
-    fn move_log_start(&self, writer: &WriterState, start: i64) -> Result<(), StorageError> {
-        let end = self.log_end_offset();
+    /// Moves the log start offset to `start`, and removes the segments below it. Given the time, that includes the active one.
+    fn delete_below(&self, writer: &mut WriterState, start: i64, now_ms: Option<i64>) -> Result<(), StorageError> {
+        let (disk, end) = (&*self.shared.disk, self.log_end_offset());
         self.ensure(start <= end, format_args!("the log would start at {start}, beyond its end at {end}"))?;
+        let mut lacks_snapshot = false;
+        if let Some(now_ms) = now_ms.filter(|_| start == end && self.active_segment().1 > 0)
+            && is_disk_full(self.roll(writer, now_ms).map(drop))?
+        {
+            self.roll_without_space(now_ms)?;
+            lacks_snapshot = true;
+        }
         self.log_start_offset.fetch_max(start, Ordering::AcqRel);
         lock(&self.epochs).truncate_from_start(start);
-        if writer.has_dir {
+        let save_epochs = || {
             let _flush_guard = lock(&self.flush_lock);
-            self.sync_names_and_epochs()?;
+            if writer.has_dir { self.sync_names_and_epochs() } else { Ok(()) }
+        };
+        let is_full = is_disk_full(save_epochs())? || lacks_snapshot;
+        self.delete_oldest_segments(self.count_segments_below(start), is_full)?;
+        if lacks_snapshot {
+            writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
+        }
+        if is_full {
+            save_epochs()?;
+            self.update_manifest();
         }
         Ok(())
     }
@@ -77,19 +92,18 @@ impl PartitionLog {
         let mut writer = lock(&self.writer);
         self.check_open()?;
         let segments = self.segments();
+        let (end, kept_from) = (self.log_end_offset(), end_offset.max(self.log_start_offset()));
         let mut delete_count = self.count_deletable(&segments, config, now_ms);
-        if delete_count == segments.len() && delete_count > 0 {
-            if segments.last().is_some_and(|active| active.size() == 0) {
-                delete_count -= 1;
-            } else {
-                self.roll(&mut writer, now_ms)?;
+        if delete_count == segments.len() && self.active_segment().1 > 0 {
+            if kept_from >= end {
+                return self.delete_below(&mut writer, end, Some(now_ms)).map(|()| delete_count);
             }
+            // The segment stays for now, so it must be closed completely or not at all.
+            is_disk_full(self.roll(&mut writer, now_ms).map(drop))?;
         }
-        delete_count = delete_count.min(self.count_segments_below(end_offset.max(self.log_start_offset())));
+        delete_count = delete_count.min(self.count_segments_below(kept_from));
         if delete_count > 0 {
-            let start = self.segments()[delete_count].base_offset();
-            self.move_log_start(&writer, start)?;
-            self.delete_oldest_segments(delete_count)?;
+            self.delete_below(&mut writer, self.segments()[delete_count].base_offset(), None)?;
         }
         Ok(delete_count)
     }
@@ -132,15 +146,14 @@ impl PartitionLog {
     /// # Errors
     /// [`StorageError::Closed`] if the log was closed or deleted, or an I/O error.
     pub fn delete_segments_below(&self, end_offset: i64) -> Result<u64, StorageError> {
-        let writer = lock(&self.writer);
+        let mut writer = lock(&self.writer);
         self.check_open()?;
         let delete_count = self.count_segments_below(end_offset).min(self.count_committed_segments(&self.segments()));
         if delete_count == 0 {
             return Ok(0);
         }
         let segments = self.segments();
-        self.move_log_start(&writer, segments[delete_count].base_offset())?;
-        self.delete_oldest_segments(delete_count)?;
+        self.delete_below(&mut writer, segments[delete_count].base_offset(), None)?;
         Ok(segments[..delete_count].iter().map(|segment| segment.size()).sum())
     }
 
@@ -155,7 +168,7 @@ impl PartitionLog {
 
     /// Removes the first `count` segments. This makes the new log start offset durable without a checkpoint, because a
     /// log never starts below its first segment's base offset.
-    fn delete_oldest_segments(&self, count: usize) -> Result<(), StorageError> {
+    fn delete_oldest_segments(&self, count: usize, skips_delay: bool) -> Result<(), StorageError> {
         if count == 0 {
             return Ok(());
         }
@@ -168,7 +181,18 @@ impl PartitionLog {
             segment.rename_for_deletion(disk)?;
         }
         disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
-        segments[..count].iter().try_for_each(|segment| self.delete_renamed_segment(segment))
+        segments[..count].iter().try_for_each(|segment| match skips_delay {
+            true => segment.remove_deleted_files(disk),
+            false => self.delete_renamed_segment(segment),
+        })
+    }
+}
+
+/// Returns whether a write failed for lack of space, and passes on any other error.
+fn is_disk_full(written: Result<(), StorageError>) -> Result<bool, StorageError> {
+    match written {
+        Err(error) if error.is_disk_full() => Ok(true),
+        other => other.map(|()| false),
     }
 }
 

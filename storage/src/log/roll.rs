@@ -29,7 +29,7 @@ impl PartitionLog {
         let disk = &*self.shared.disk;
         self.ensure_dir(writer)?;
         let end = self.log_end_offset();
-        let mut segments = (*self.segments()).clone();
+        let segments = self.segments();
         if let Some(active) = segments.last() {
             active.seal(disk)?;
             {
@@ -46,6 +46,30 @@ impl PartitionLog {
             // segments for producer state.
             writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
         }
+        let next = self.add_segment(base, now_ms)?;
+        if !segments.is_empty() {
+            self.update_manifest();
+            if let Err(error) = remove_old_snapshots(disk, &self.dir, end) {
+                warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
+            }
+        }
+        Ok(next)
+    }
+
+    /// Like `roll`, on a full disk, for an active segment that is deleted next. It writes no indexes, epochs, producer
+    /// snapshot or manifest, so after a crash that segment is scanned. The caller must hold the writer lock.
+    pub(super) fn roll_without_space(&self, now_ms: i64) -> Result<(), StorageError> {
+        if let Some(active) = self.segments().last() {
+            let _flush_guard = lock(&self.flush_lock);
+            self.check_open()?;
+            active.truncate_to_size(&*self.shared.disk)?;
+        }
+        lock(&self.restart_points).discard_pending();
+        self.add_segment(self.log_end_offset(), now_ms).map(drop)
+    }
+
+    fn add_segment(&self, base: i64, now_ms: i64) -> Result<Arc<Segment>, StorageError> {
+        let (disk, mut segments) = (&*self.shared.disk, (*self.segments()).clone());
         let is_first = segments.is_empty();
         let created = Segment::create(disk, &self.dir, base, now_ms).and_then(|next| {
             if is_first {
@@ -58,12 +82,6 @@ impl PartitionLog {
         let next = created.inspect_err(|_| self.undo_roll(base))?;
         segments.push(Arc::clone(&next));
         self.publish_segments(segments);
-        if !is_first {
-            self.update_manifest();
-            if let Err(error) = remove_old_snapshots(disk, &self.dir, end) {
-                warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
-            }
-        }
         Ok(next)
     }
 

@@ -18,6 +18,7 @@ use crate::segment::{Segment, file_name};
 use crate::{Deletion, removal};
 
 const FILE: &str = "segment-manifest";
+const CHECKSUM_DIGITS: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ManifestEntry {
@@ -142,34 +143,47 @@ impl Manifest {
         }
     }
 
-    /// A log whose only segment starts at offset 0 can lose only its end, which the recovery point shows.
+    /// A log whose only segment starts at offset 0 can lose only its end, which the recovery point shows, or the whole
+    /// segment, which the leader epochs show.
     fn is_needed(&self) -> bool {
         self.reaches(1)
     }
 
-    fn render(&self) -> String {
+    /// Pads the last row with spaces, so that the text has at least `min_bytes`.
+    fn render(&self, min_bytes: usize) -> String {
         let row =
-            |entry: &ManifestEntry| format!("{} {} {}\n", entry.base_offset, entry.size_bytes, entry.index_checksum);
-        let rows: String = self.0.iter().map(row).collect();
-        format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes()))
+            |entry: &ManifestEntry| format!("{} {} {}", entry.base_offset, entry.size_bytes, entry.index_checksum);
+        let rows = self.0.iter().map(row).collect::<Vec<_>>().join("\n");
+        let padding = " ".repeat(min_bytes.saturating_sub(CHECKSUM_DIGITS + rows.len() + 2));
+        let rows = format!("{rows}{padding}\n");
+        format!("{:0CHECKSUM_DIGITS$}\n{rows}", crc32c::crc32c(rows.as_bytes()))
     }
 
     /// Replaces the file atomically and durably.
     pub(crate) fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         let path = dir.join(FILE);
-        write_file(disk, &path, self.render().as_bytes()).map_err(StorageError::io("write", &path))
+        write_file(disk, &path, self.render(0).as_bytes()).map_err(StorageError::io("write", &path))
     }
 
-    /// Like [`Manifest::save`], but removes the file if the disk is full, so that segments can still be removed.
+    /// Like [`Manifest::save`], for a manifest that lists less than the file. It works on a full disk, so that segments can
+    /// still be removed: it overwrites the file, or removes it if the file system copies on write.
     pub(crate) fn save_or_remove(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         if !self.is_needed() {
             return remove(disk, dir);
         }
-        let is_full = |kind| matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
         match self.save(disk, dir) {
-            Err(StorageError::Io { source, .. }) if is_full(source.kind()) => remove(disk, dir),
+            Err(error) if error.is_disk_full() => self.overwrite(disk, dir).or_else(|_| remove(disk, dir)),
             saved => saved,
         }
+    }
+
+    /// A torn write makes the manifest count as missing.
+    fn overwrite(&self, disk: &dyn Disk, dir: &Path) -> std::io::Result<()> {
+        let file = disk.open(&dir.join(FILE), false)?;
+        file.write_at(self.render(file.len()? as usize).as_bytes(), 0)?;
+        file.sync()?;
+        // An earlier replacement of the file may not be durable yet.
+        disk.sync_dir(dir)
     }
 }
 
@@ -187,7 +201,7 @@ pub(crate) fn lists_as_sealed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segme
 /// Lists the segments of a log that is being closed. Unless it `flushes`, a power loss can destroy the manifest until the
 /// caller has flushed the file system.
 pub(crate) fn seal(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], flushes: bool) {
-    let (path, text) = (dir.join(FILE), Manifest::of(segments, LastSegment::Sealed).render());
+    let (path, text) = (dir.join(FILE), Manifest::of(segments, LastSegment::Sealed).render(0));
     let write = if flushes && segments.len() > 1 { write_file } else { write_unflushed };
     if let Err(error) = write(disk, &path, text.as_bytes()) {
         debug!(path = %path.display(), %error, "cannot add the last segment's size to the segment manifest");

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use protocol::records::batches;
 use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, file_io};
 use test_support::log_fixture::{
-    Fault, FaultyDisk, Operation, append, config, idempotent_batch, open_dir, open_first_partition, partition,
+    Fault, FaultyDisk, Operation, append, config, files, idempotent_batch, open_dir, open_first_partition, partition,
     plain_batch, read_all, tempdir, topic_id,
 };
 
@@ -310,6 +310,31 @@ fn an_epoch_that_could_not_be_written_is_written_later() {
     drop((dir, log));
     let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!((log.epoch_for_offset(0), log.epoch_for_offset(1)), (Some(0), Some(3)));
+}
+
+#[test]
+fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
+    let expiring = LogConfig { retention_ms: Some(1), delete: true, file_delete_delay_ms: 60_000, ..small_segments() };
+    for (start, is_requested) in [(4, true), (9, true), (4, false), (9, false)] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let (dir, log) = open_first_partition(&disk, path.path(), expiring.clone());
+        (0..9).for_each(|_| _ = append(&log, plain_batch(1, 0, &[b'x'; 250])).unwrap());
+        log.flush().unwrap();
+        for suffix in [".tmp", "index", ".log"] {
+            disk.inject(Fault { times: u64::MAX, ..one_time_fault(Operation::Write, suffix, ErrorKind::StorageFull) });
+        }
+        // Another program takes the space as soon as it is free, so the epochs are never saved.
+        match is_requested {
+            true => log.advance_log_start_offset(start, 9).map(drop).unwrap_err(),
+            false => log.apply_retention_below(&expiring, start, 9).map(drop).unwrap_err(),
+        };
+        let count = |suffix| files(path.path(), suffix).len();
+        assert_eq!((count(".log"), count(".deleted")), (if start == 9 { 1 } else { 3 }, 0), "{start}, {is_requested}");
+        drop((dir, log));
+        disk.clear_faults();
+        let log = open_dir(&disk, path.path()).open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, 9));
+    }
 }
 
 #[test]
