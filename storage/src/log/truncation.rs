@@ -159,8 +159,9 @@ impl PartitionLog {
             if writer.has_dir {
                 manifest::remove(disk, &self.dir)?;
                 remove_snapshots_beyond(disk, &self.dir, -1)?;
-                self.remove_newest_first(&segments)?;
+                // Epochs without any segment would look like a loss. Without snapshots and a recovery point, they are rebuilt.
                 self.sync_names_and_epochs()?;
+                self.remove_newest_first(&segments)?;
             }
             self.shared.checkpoints.set_cleaned_offset(disk, &self.partition, 0)
         });

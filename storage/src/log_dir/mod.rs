@@ -311,6 +311,8 @@ impl LogDir {
             recovery_point,
             log_start_offset,
             epochs_checksum,
+            // Manifests, the inventory and the checksums of checkpoints came with the same release.
+            expects_manifest: recorded.is_some() || self.shared.checkpoints.has_checked_recovery_point(partition),
             is_replicated,
         };
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::{LogDir, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::StorageError;
+use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::manifest;
 use crate::metadata_files::partition_inventory::Inventory;
 use crate::parallel_io;
@@ -19,6 +20,7 @@ impl LogDir {
         let partitions = names.into_iter().filter(|(name, is_dir)| *is_dir && parse_dir_name(name).is_some());
         let dirs: Vec<_> = partitions.map(|(name, _)| path.join(name)).collect();
         parallel_io::try_for_each(&dirs, MANIFESTS_PER_THREAD, |dir| manifest::remove(disk, dir))?;
+        Checkpoints::discard_checksum(disk, path)?;
         Inventory::discard(disk, path)
     }
 }

@@ -61,12 +61,15 @@ struct OffsetFile {
     offsets: Offsets,
     /// Whether `offsets` has changes that are not in the file yet.
     unsaved: bool,
+    /// Whether the file had a checksum when it was opened.
+    had_checksum: bool,
 }
 
 impl OffsetFile {
     fn open(disk: &dyn Disk, path: PathBuf) -> Result<OffsetFile, StorageError> {
-        let offsets = read_offsets(disk, &path)?;
-        Ok(OffsetFile { path, offsets, unsaved: false })
+        let rows = read_rows(disk, &path)?.unwrap_or_default();
+        let had_checksum = rows.last().is_some_and(|last| last.starts_with(CHECKSUM_PREFIX));
+        Ok(OffsetFile { offsets: parse_offsets(&path, &rows), path, unsaved: false, had_checksum })
     }
 
     /// Returns 0 if the partition has no entry.
@@ -118,6 +121,18 @@ impl Checkpoints {
     pub(crate) fn recovery_point_and_log_start(&self, partition: &TopicPartition) -> (i64, i64) {
         let tables = lock(&self.tables);
         (tables.recovery_points.get(partition), tables.log_starts.get(partition))
+    }
+
+    /// Whether the partition has a recovery point, in a file that had a checksum.
+    pub(crate) fn has_checked_recovery_point(&self, partition: &TopicPartition) -> bool {
+        let recovery_points = &lock(&self.tables).recovery_points;
+        recovery_points.had_checksum && recovery_points.get(partition) > 0
+    }
+
+    /// Durably removes the checksum of the recovery points in `dir`, which an earlier release may have left in place.
+    pub(crate) fn discard_checksum(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        let file = OffsetFile::open(disk, dir.join(RECOVERY_POINTS_FILE))?;
+        if file.had_checksum { write_rows(disk, &file.path, offset_rows(&file.offsets)) } else { Ok(()) }
     }
 
     /// The offset below which a partition is compacted; 0 when it never was.
@@ -267,10 +282,9 @@ fn set_offset(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) ->
     }
 }
 
-/// Reads an offset checkpoint. A missing or corrupt file yields no entries, and the offsets are then recovered from
+/// Parses an offset checkpoint. A missing or corrupt file yields no entries, and the offsets are then recovered from
 /// the logs.
-fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Offsets, StorageError> {
-    let rows = read_rows(disk, path)?.unwrap_or_default();
+fn parse_offsets(path: &Path, rows: &[String]) -> Offsets {
     // Verify the checksum only if the file has one: Kafka and older Ottla releases write none.
     if let Some((last, others)) = rows.split_last()
         && last.starts_with(CHECKSUM_PREFIX)
@@ -280,9 +294,9 @@ fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Offsets, StorageError> {
             file = %path.display(),
             "ignoring a checkpoint file with a checksum mismatch; rebuilding it from the logs"
         );
-        return Ok(Offsets::new());
+        return Offsets::new();
     }
-    Ok(rows.iter().filter_map(|row| parse_offset(row)).filter(|(partition, _)| partition.index >= 0).collect())
+    rows.iter().filter_map(|row| parse_offset(row)).filter(|(partition, _)| partition.index >= 0).collect()
 }
 
 fn checksum_row(rows: &[String]) -> String {
@@ -296,10 +310,13 @@ fn parse_offset(row: &str) -> Option<(TopicPartition, i64)> {
     Some((TopicPartition { topic: Arc::from(topic), index }, offset))
 }
 
+fn offset_rows(offsets: &Offsets) -> impl ExactSizeIterator<Item = String> {
+    offsets.iter().map(|(partition, offset)| format!("{} {} {offset}", partition.topic, partition.index))
+}
+
 /// Writes an offset checkpoint, including the checksum line.
 fn write_offsets(disk: &dyn Disk, path: &Path, offsets: &Offsets) -> Result<(), StorageError> {
-    let rows = offsets.iter().map(|(partition, offset)| format!("{} {} {offset}", partition.topic, partition.index));
-    let mut rows: Vec<String> = rows.collect();
+    let mut rows: Vec<String> = offset_rows(offsets).collect();
     if !rows.is_empty() {
         rows.push(checksum_row(&rows));
     }

@@ -12,6 +12,7 @@ use test_support::log_fixture::{config, partition, topic_id};
 const SEGMENTS: i64 = 4;
 const MANIFEST: &str = "/data/orders-0/segment-manifest";
 const EPOCHS: &str = "/data/orders-0/leader-epoch-checkpoint";
+const INVENTORY: &str = "/data/ottla-partition-inventory";
 const LOG_STARTS: &str = "/data/log-start-offset-checkpoint";
 
 fn open_dir(disk: &SimDisk) -> LogDir {
@@ -23,16 +24,18 @@ fn open(dir: &LogDir, is_replicated: bool) -> Result<PartitionLog, StorageError>
     dir.open_replica(&partition(0), topic_id(1), config, is_replicated)
 }
 
+fn append(log: &PartitionLog) {
+    let mut batch = BatchBuilder::new(0);
+    batch.append(7, Some(b"key"), Some(b"value"), &[]);
+    log.append_as_leader(batch.build().freeze(), 0, AppendOrigin::Client, 7).unwrap();
+}
+
 /// Leaves a cleanly closed log with one record in each segment.
 fn populate(start_offset: i64) -> SimDisk {
     let disk = SimDisk::default();
     let dir = open_dir(&disk);
     let log = open(&dir, true).unwrap();
-    for _ in 0..SEGMENTS {
-        let mut batch = BatchBuilder::new(0);
-        batch.append(7, Some(b"key"), Some(b"value"), &[]);
-        log.append_as_leader(batch.build().freeze(), 0, AppendOrigin::Client, 7).unwrap();
-    }
+    (0..SEGMENTS).for_each(|_| append(&log));
     log.advance_log_start_offset(start_offset, 7).unwrap();
     log.close().unwrap();
     dir.close_clean([&log].into_iter()).unwrap();
@@ -55,9 +58,13 @@ fn manifest_survives_a_power_loss_after_a_clean_shutdown() {
 
 #[test]
 fn replica_without_its_manifest_notices_a_missing_segment_until_the_loss_is_accepted() {
-    for (start_offset, missing, lost) in
-        [(0, 0, &[MANIFEST][..]), (0, 0, &[MANIFEST, EPOCHS]), (1, 1, &[MANIFEST]), (0, 2, &[MANIFEST])]
-    {
+    for (start_offset, missing, lost) in [
+        (0, 0, &[MANIFEST][..]),
+        (0, 0, &[MANIFEST, EPOCHS]),
+        (1, 1, &[MANIFEST]),
+        (0, 2, &[MANIFEST]),
+        (0, 2, &[MANIFEST, INVENTORY]),
+    ] {
         let disk = populate(start_offset);
         lost.iter().map(PathBuf::from).chain([segment(missing)]).for_each(|path| disk.remove_file(&path).unwrap());
         for _restart in 0..2 {
@@ -68,6 +75,30 @@ fn replica_without_its_manifest_notices_a_missing_segment_until_the_loss_is_acce
         let dir = open_dir(&disk);
         let log = dir.accept_loss(&partition(0), || open(&dir, true)).unwrap();
         assert_eq!((log.segment_count() as i64, log.log_end_offset()), (SEGMENTS - start_offset - 1, SEGMENTS));
+    }
+}
+
+#[test]
+fn gaps_need_no_manifest_after_an_earlier_release_has_run() {
+    let disk = populate(0);
+    disk.remove_file(&segment(2)).unwrap();
+    LogDir::discard_file_records(&disk, Path::new("/data")).unwrap();
+    assert_eq!(open(&open_dir(&disk), true).unwrap().log_end_offset(), SEGMENTS);
+}
+
+#[test]
+fn only_replica_notices_the_loss_of_its_only_segment_before_the_first_checkpoint() {
+    for also_lost in [None, Some(INVENTORY)] {
+        let disk = SimDisk::default();
+        let log = open(&open_dir(&disk), false).unwrap();
+        append(&log);
+        log.flush().unwrap();
+        drop(log);
+        disk.end_process();
+        also_lost.map(PathBuf::from).into_iter().chain([segment(0)]).for_each(|path| disk.remove_file(&path).unwrap());
+        let dir = open_dir(&disk);
+        assert!(matches!(open(&dir, false), Err(StorageError::Corrupt { .. })), "{also_lost:?}");
+        append(&dir.accept_loss(&partition(0), || open(&dir, false)).unwrap());
     }
 }
 

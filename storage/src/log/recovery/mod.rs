@@ -47,6 +47,8 @@ pub(crate) struct Checkpointed<'a> {
     pub(crate) log_start_offset: i64,
     /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
     pub(crate) epochs_checksum: Option<u32>,
+    /// Whether a release that maintains segment manifests has written the log.
+    pub(crate) expects_manifest: bool,
     pub(crate) is_replicated: bool,
 }
 
@@ -56,9 +58,9 @@ impl Checkpointed<'_> {
     }
 
     /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose
-    /// timestamps records expire. Releases without the inventory had no manifests either.
+    /// timestamps records expire.
     fn is_unlisted(&self, base: i64, manifest: &Manifest) -> bool {
-        self.epochs_checksum.is_some() && !manifest.reaches(base)
+        self.expects_manifest && !manifest.reaches(base)
     }
 
     /// Whether the producer snapshot at `end` is that of a roll, so that a further segment may have existed.
@@ -71,11 +73,15 @@ impl Checkpointed<'_> {
 
     /// Checks that a log without segments had no records.
     fn check_empty(&self, dir: &Path, epochs: Option<&LeaderEpochs>) -> Result<(), StorageError> {
-        if self.recovery_point > self.log_start_offset.max(0) {
+        // The epochs are saved after the first segment is created, and cleared before the last one is removed. Earlier
+        // releases cleared them afterwards, but only in a follower or a log that restarts at a later offset.
+        let had_epochs = epochs.is_some_and(|epochs| epochs.starts_before(i64::MAX));
+        let is_first_segment_lost = had_epochs && !self.is_replicated && self.log_start_offset <= 0;
+        if is_first_segment_lost || self.recovery_point > self.log_start_offset.max(0) {
             let reason = "its segments are missing".to_owned();
             return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
-        if epochs.is_some_and(|epochs| epochs.starts_before(i64::MAX)) {
+        if had_epochs {
             (self.before_truncation)();
         }
         Ok(())
@@ -154,11 +160,12 @@ pub(crate) fn open(
     let bases = segment_bases(disk, dir, names)?;
     let manifest = &Manifest::read(disk, dir)?;
     manifest.check_present(dir, &bases)?;
-    let known_epochs = LeaderEpochs::open(disk, dir)?.filter(|epochs| checkpointed.matches_epochs(epochs));
+    let stored_epochs = LeaderEpochs::open(disk, dir)?;
     let (Some(first), Some(active)) = (bases.first().copied(), bases.last()) else {
-        checkpointed.check_empty(dir, known_epochs.as_ref())?;
-        return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, known_epochs)?, ..empty_log(true) });
+        checkpointed.check_empty(dir, stored_epochs.as_ref())?;
+        return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, stored_epochs)?, ..empty_log(true) });
     };
+    let known_epochs = stored_epochs.filter(|epochs| checkpointed.matches_epochs(epochs));
     checkpointed.check_start(disk, dir, first, manifest)?;
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
