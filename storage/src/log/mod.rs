@@ -120,6 +120,8 @@ pub struct PartitionLog {
     config: RwLock<Arc<LogConfig>>,
     log_start_offset: AtomicI64,
     log_end_offset: AtomicI64,
+    /// The log end offset when the log was opened.
+    opened_end_offset: i64,
     flushed_offset: AtomicI64,
     /// The log end offset when this log was last committed to the log directory's write-ahead journal.
     journaled_offset: AtomicI64,
@@ -200,6 +202,7 @@ impl PartitionLog {
             config: RwLock::new(Arc::new(config)),
             log_start_offset: AtomicI64::new(recovered.log_start_offset),
             log_end_offset: AtomicI64::new(recovered.log_end_offset),
+            opened_end_offset: recovered.log_end_offset,
             flushed_offset: AtomicI64::new(recovered.log_end_offset),
             appended_bytes: AtomicU64::new(recovered.reread_bytes),
             flushed_bytes: AtomicU64::new(recovered.reread_bytes),
@@ -277,9 +280,11 @@ impl PartitionLog {
         self.segments().iter().map(|segment| segment.size()).sum()
     }
 
-    /// When the last record was written, by this machine's clock or the file's time. `None` if there is none.
+    /// When the last record was written, by this machine's clock or the file's time. A copy may have a new file time, so
+    /// the records' timestamps count too. `None` if there is no record.
     pub fn last_write_ms(&self) -> Option<i64> {
-        self.segments().iter().rfind(|segment| segment.size() > 0).map(|segment| segment.last_append_ms())
+        let segments = self.segments();
+        segments.iter().rfind(|segment| segment.size() > 0).map(|last| last.last_append_ms().min(last.newest_ms()))
     }
 
     /// Returns the number of segments.

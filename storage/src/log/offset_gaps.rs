@@ -98,8 +98,8 @@ impl PartitionLog {
         // The log cannot have ended in a gap, unless it was compacted there since.
         let has_ended_in_gap =
             (gap_start + 1..end_offset).contains(&recovery_point) && self.cleaned_offset() <= gap_start;
-        // Without a recovery point, the gap may be one that Kafka or an earlier release has copied.
-        let is_new_gap = (1..=gap_start).contains(&recovery_point)
+        // A gap below the recovery point may be one that an earlier release has copied without recording that.
+        let is_new_gap = recovery_point <= gap_start
             && self.cleaned_offset() <= gap_start
             && self.copied_gaps_end.load(Ordering::Acquire) < last.base_offset;
         // A restore ends a log with an empty batch after a gap.

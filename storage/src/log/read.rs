@@ -1,8 +1,8 @@
 //! The read path: serves batches from the tail cache (recent batches in memory), by reading files, or as zero-copy file
 //! ranges.
 //!
-//! No checksum covers a batch's base offset and leader epoch. A read from a file checks both for the first batch that
-//! it returns, and for the others unless it is a zero-copy read. Followers rely on that.
+//! No checksum covers a batch's base offset and leader epoch. A read from a file checks both for every batch, except
+//! that a zero-copy read of what was just written checks only the first. Followers rely on that.
 
 use std::cell::Cell;
 use std::io;
@@ -12,12 +12,18 @@ use bytes::Bytes;
 use protocol::records::{Batch, batches};
 
 use super::{PartitionLog, ReadBatches};
+use crate::clock::wall_ms;
 use crate::error::{ReadError, StorageError};
 use crate::file_io::read_exact;
 use crate::mutex::lock;
 use crate::segment::header::OffsetOrder;
 use crate::segment::mmap_budget::SEND_MIN_BYTES;
 use crate::segment::{BatchRange, ReadParams};
+
+/// For this long, appended bytes count as coming from the page cache, where the disk cannot have altered them.
+const FRESH_MS: u64 = 5 * 60_000;
+/// Checking the headers of a longer range takes too long for a read that must not block.
+const INLINE_CHECK_MAX_BYTES: u64 = 2 << 20;
 
 impl PartitionLog {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
@@ -82,8 +88,18 @@ impl PartitionLog {
         if range.bytes.end - range.bytes.start < SEND_MIN_BYTES {
             return copy_range(range, request, |buffer, position| mapping.read_nowait(buffer, position)).ok()?;
         }
+        let read = |buffer: &mut [u8], position| mapping.read_nowait(buffer, position);
+        let is_short = range.bytes.end - range.bytes.start <= INLINE_CHECK_MAX_BYTES;
+        if !(self.is_fresh(&range) || is_short && range.has_valid_headers(&read).ok()?) {
+            return None;
+        }
         segment.record_mapped(range.bytes.end);
         Some(zero_copy_result(mapping.resident_window(range.bytes)?, range.next_offset, request))
+    }
+
+    /// Whether this process has written `range` a moment ago.
+    fn is_fresh(&self, BatchRange { first, .. }: &BatchRange) -> bool {
+        first.base_offset >= self.opened_end_offset && first.max_timestamp.abs_diff(wall_ms()) <= FRESH_MS
     }
 
     /// Whether all batches of `range` were written in the leader epoch that the first one states. The receiver can then
@@ -156,12 +172,18 @@ impl PartitionLog {
         let Some(mapping) = segment.note_damage(segment.mapping(disk))? else { return Ok(None) };
         let range = segment.note_damage(segment.locate(disk, &mapping, request))?;
         let Some(range) = range.filter(|range| self.is_in_one_epoch(range)) else { return Ok(None) };
+        let read_file = |buffer: &mut [u8], position| read_exact(mapping.disk_file(), buffer, position);
         let read = if range.bytes.end - range.bytes.start < SEND_MIN_BYTES {
-            copy_range(range, request, |buffer, position| read_exact(mapping.disk_file(), buffer, position))
+            copy_range(range, request, read_file)
         } else {
             segment.record_mapped(range.bytes.end);
-            let window = mapping.window(range.bytes, segment.size());
-            window.map(|window| window.map(|window| zero_copy_result(window, range.next_offset, request)))
+            // The window comes first, because it loads the whole range with one read from the disk.
+            mapping.window(range.bytes.clone(), segment.size()).and_then(|window| match window {
+                Some(window) if self.is_fresh(&range) || range.has_valid_headers(&read_file)? => {
+                    Ok(Some(zero_copy_result(window, range.next_offset, request)))
+                }
+                _ => Ok(None),
+            })
         };
         segment.note_damage(read.map_err(StorageError::io("read", segment.path())))
     }

@@ -26,6 +26,9 @@ use crate::mutex::lock;
 const BLOCK_BYTES: usize = 1024;
 /// The maximum number of headers to inspect. The index has an entry every few kilobytes, so few are needed.
 const HEADERS_MAX: usize = 256;
+/// Up to this size, copying batches in blocks costs less than a read for each header.
+const SMALL_BATCH_BYTES: u64 = 4 << 10;
+const CHECK_BLOCK_BYTES: usize = 32 << 10;
 
 /// The number of recent read ends that a segment remembers. This many concurrent sequential readers can continue
 /// without an index lookup.
@@ -71,6 +74,30 @@ pub(crate) struct BatchRange {
 impl BatchRange {
     fn empty(first: BatchHeader, request: ReadParams) -> BatchRange {
         BatchRange { bytes: first.position..first.position, next_offset: request.offset, first }
+    }
+
+    /// Reads every header of the range, and returns whether all offsets and leader epochs are possible.
+    pub(crate) fn has_valid_headers(&self, read: ReadFn<'_>) -> io::Result<bool> {
+        let (mut order, mut block) = (OffsetOrder::new(self.first.base_offset..self.next_offset), Vec::new());
+        let (mut header, mut block_start) = (self.first, self.bytes.start);
+        while header.leader_epoch == self.first.leader_epoch
+            && order.advance(header.base_offset, header.last_offset).is_ok()
+        {
+            let position = header.end_position();
+            if position + HEADER_LEN as u64 > self.bytes.end {
+                return Ok(position == self.bytes.end);
+            }
+            if position + HEADER_LEN as u64 > block_start + block.len() as u64 {
+                let wanted_bytes = if header.size_bytes > SMALL_BATCH_BYTES { HEADER_LEN } else { CHECK_BLOCK_BYTES };
+                block.resize(wanted_bytes.min((self.bytes.end - position) as usize), 0);
+                read(&mut block, position)?;
+                block_start = position;
+            }
+            let bytes = &block[(position - block_start) as usize..][..HEADER_LEN];
+            let Some(next) = BatchHeader::parse(bytes, position) else { break };
+            header = next;
+        }
+        Ok(false)
     }
 }
 
@@ -235,7 +262,7 @@ impl Segment {
 }
 
 /// Fills a buffer from a file position.
-type ReadFn<'a> = &'a dyn Fn(&mut [u8], u64) -> io::Result<()>;
+pub(crate) type ReadFn<'a> = &'a dyn Fn(&mut [u8], u64) -> io::Result<()>;
 
 /// Reads batch headers, fetching nearby headers with one read.
 struct HeaderReader<'a> {

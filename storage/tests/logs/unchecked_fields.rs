@@ -117,6 +117,28 @@ fn reads_stop_at_any_flipped_header_bit_and_verification_finds_it() {
 }
 
 #[test]
+fn zero_copy_read_stops_at_a_flipped_bit_in_the_middle_of_its_range() {
+    for (value_bytes, byte) in [(200, 5), (200, 15), (4_000, 7), (4_000, 11)] {
+        let (path, batch_bytes) = (tempdir(), keyed_batch(0, value_bytes).len() as u64);
+        let (dir, log) = open_first_partition(&FaultyDisk::default(), path.path(), config());
+        for number in 0..100 {
+            log.append_as_leader(keyed_batch(number, value_bytes), 5, AppendOrigin::Client, 1_000).unwrap();
+        }
+        let fixture = Fixture { dir, log, batch_bytes, path }.restart(|_| ());
+        let read = |offset| {
+            let ready = fixture.log.try_read(offset, 1 << 20, i64::MAX, true);
+            ready.unwrap_or_else(|| fixture.log.read_zero_copy(offset, 1 << 20, i64::MAX, true))
+        };
+        let intact = read(0).unwrap().records.into_bytes();
+        assert!(storage::file_location(&intact).is_some() && intact.len() as u64 == 100 * batch_bytes);
+        let before = intact[..50 * batch_bytes as usize].to_vec();
+        flip_bit(&files(fixture.path.path(), ".log")[0], 50 * batch_bytes + byte, 1);
+        let found = read_until_damage(read);
+        assert!(before.starts_with(&found) && found.len() as u64 >= 49 * batch_bytes, "{value_bytes}, byte {byte}");
+    }
+}
+
+#[test]
 fn a_batch_that_moved_beyond_the_upper_bound_is_not_taken_for_a_gap() {
     let fixture = Fixture::new(10, true);
     fixture.flip(4, 7, 2);
@@ -226,13 +248,15 @@ fn offline_salvage_keeps_no_batch_with_a_wrong_base_offset() {
 
 #[test]
 fn a_compacted_log_tells_a_moved_last_batch_from_a_copied_gap_after_a_crash() {
-    for (base_offset, is_flipped) in [(2, true), (10, true), (10, false)] {
+    let cases = [(2, true), (10, true), (10, false)];
+    for ((base_offset, is_flipped), has_checkpoint) in cases.into_iter().flat_map(|case| [(case, true), (case, false)])
+    {
         let (disk, path, config) = (FaultyDisk::default(), tempdir(), LogConfig { compact: true, ..config() });
         let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
         let first = keyed_batch(0, 10);
         log.append_as_follower(first.clone(), 5, 1_000).unwrap();
         log.flush().unwrap();
-        dir.checkpoint([&log].into_iter()).unwrap();
+        dir.checkpoint([&log].into_iter().filter(|_| has_checkpoint)).unwrap();
         log.append_as_follower([&i64::to_be_bytes(base_offset), &first[8..]].concat().into(), 5, 1_000).unwrap();
         drop((log, dir));
         if is_flipped {

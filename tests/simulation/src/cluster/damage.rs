@@ -142,7 +142,10 @@ async fn interrupt<'node>(world: &World, node: &'node Node, may_be_live: bool) -
         // A power cut after a kill would hide what only a kill leaves.
         1 => Some(node.crash(node.process().exit().is_none())),
         2 => Some(node.crash(false)),
-        _ => None,
+        _ => {
+            world.has_live_damage.set(true);
+            None
+        }
     }
 }
 

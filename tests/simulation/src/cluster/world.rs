@@ -42,6 +42,8 @@ pub(super) struct World {
     /// Another node, and those of its segments and their lengths that all replicas had when the round began.
     pub(super) settled_segments: RefCell<(u8, Vec<(PathBuf, u64)>)>,
     pub(super) has_rotted: Cell<bool>,
+    /// Whether this round has changed a file under a running broker, and so in its page cache too.
+    pub(super) has_live_damage: Cell<bool>,
     /// Ends the run, because its faults have destroyed the last intact replica after all.
     pub(super) is_unrecoverable: Notify,
     /// The objects that may be the last copy of tiered records.
@@ -79,6 +81,7 @@ impl World {
             misled_node: Cell::new(0),
             settled_segments: RefCell::default(),
             has_rotted: Cell::new(false),
+            has_live_damage: Cell::new(false),
             is_unrecoverable: Notify::new(),
             irreplaceable_objects: RefCell::default(),
             has_lost_objects: Cell::new(false),
@@ -227,6 +230,7 @@ impl World {
         let other = self.node(pick()).filter(|node| node.id != self.victim.get());
         self.settled_segments.replace(other.map(|node| (node.id, node.segments(&self.plan))).unwrap_or_default());
         self.has_rotted.set(false);
+        self.has_live_damage.set(false);
         self.irreplaceable_objects.replace(self.bucket.iter().flat_map(FakeS3::keys).collect());
         eprintln!("ROUND {round}: node {} may lose data", self.victim.get());
         self.is_round_over.send_replace(false);
