@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clients::{reader, visitor};
 use super::damage::{Damage, Pending};
+use super::plan::PLAIN;
 use super::world::{World, ensure};
 
 /// Longer than a start and the scrubber's first pass.
@@ -16,6 +17,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn destroy(world: &World) {
     let [node] = &world.nodes()[..] else { return };
+    // A broker creates its journal only under load.
+    visitor::write(world, |topic| topic == PLAIN, 70).await;
+    sleep(Duration::from_secs(1)).await;
     visitor::write_everywhere(world).await;
     let has_journal = node.paths(&world.plan).iter().any(|path| path.ends_with("ottla-journal"));
     // Other damage can look exactly like an interrupted write.
