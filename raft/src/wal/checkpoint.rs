@@ -1,8 +1,8 @@
 //! `wal.checkpoint`: how much of the log is known to be durable, and which entry is known to be committed.
 //!
 //! The log alone cannot tell a torn write from damage to flushed records, and it cannot show that its own end is
-//! missing. The writer therefore overwrites this file after every flush of the log. The checkpoint file itself is not
-//! flushed: an older checkpoint is still a correct lower bound, and an unreadable one is ignored.
+//! missing. The writer therefore overwrites this file after every flush of the log. No commit waits for the checkpoint's own
+//! flush, which follows in the next pause: an older checkpoint is still a correct lower bound, and an unreadable one is ignored.
 
 use std::io;
 use std::path::Path;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::testing::{StoreBuilder, Suite};
@@ -398,6 +399,23 @@ async fn committed_id_is_persisted_but_never_ahead_of_the_log() {
     drop(wal);
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     assert_eq!(wal.read_committed().await.unwrap(), Some(log_id(1, 0)));
+}
+
+#[tokio::test]
+async fn checkpoint_is_flushed_in_the_next_pause_and_a_failure_of_that_stops_the_log() {
+    let (disk, dir) = (simdisk::SimDisk::default(), Path::new("/metadata"));
+    storage::file_io::create_dir(&disk, dir).unwrap();
+    let mut wal = WalStore::open(Arc::new(disk.clone()), dir.to_owned()).unwrap();
+    disk.fail_sync_after(1);
+    // The append takes one flush, and the checkpoint another. On a slow machine, the checkpoint's comes first.
+    let _ = wal.blocking_append([entry(0, 0)]).await;
+    let flushed = async {
+        while disk.is_sync_failure_pending() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), flushed).await.unwrap();
+    assert!(wal.flush().await.is_err());
 }
 
 #[tokio::test]

@@ -162,12 +162,45 @@ impl WriterThread {
     #[cfg(not(simulation))]
     pub(super) fn spawn(mut self) -> io::Result<()> {
         let thread = std::thread::Builder::new().name("metadata-log".to_owned());
-        thread.spawn(move || {
-            while let Some(first) = self.queue.blocking_recv() {
-                self.write_group(first);
+        thread.spawn(move || self.run()).map(drop)
+    }
+
+    /// Writes until the queue is closed, and flushes the checkpoint soon after the log has grown.
+    #[cfg(not(simulation))]
+    fn run(&mut self) {
+        use std::task::{Context, Poll, Wake, Waker};
+
+        const CHECKPOINT_FLUSH_DELAY: Duration = Duration::from_millis(200);
+
+        /// The queue has no blocking receive with a timeout.
+        struct Unpark(std::thread::Thread);
+
+        impl Wake for Unpark {
+            fn wake(self: Arc<Self>) {
+                self.0.unpark();
             }
-        })?;
-        Ok(())
+        }
+
+        let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+        // The previous process may have ended before it flushed the checkpoint.
+        let (mut flushed, mut flush_at) = (None, None);
+        loop {
+            if flushed != Some(self.checkpoint.durable) {
+                flush_at = flush_at.or_else(|| Some(Instant::now() + CHECKPOINT_FLUSH_DELAY));
+            }
+            match self.queue.poll_recv(&mut Context::from_waker(&waker)) {
+                Poll::Ready(Some(first)) => self.write_group(first),
+                Poll::Ready(None) => return,
+                Poll::Pending => match flush_at.map(|at| at.saturating_duration_since(Instant::now())) {
+                    None => std::thread::park(),
+                    Some(Duration::ZERO) => {
+                        self.write_or_stop(|writer| writer.checkpoint_file.sync());
+                        (flushed, flush_at) = (Some(self.checkpoint.durable), None);
+                    }
+                    Some(delay) => std::thread::park_timeout(delay),
+                },
+            }
+        }
     }
 
     /// Writes the queued jobs. Returns false if the queue was empty.
@@ -198,8 +231,14 @@ impl WriterThread {
                 Task::Commit(committed) => self.checkpoint.committed = committed,
             }
         }
+        self.write_or_stop(|writer| writer.write_with_checkpoint(&jobs));
+        jobs
+    }
+
+    /// After a failure, nothing more is written, and the next job stops the broker.
+    fn write_or_stop(&mut self, write: impl FnOnce(&mut WriterThread) -> io::Result<()>) {
         if self.failure.is_none()
-            && let Err(error) = self.write_with_checkpoint(&jobs)
+            && let Err(error) = write(self)
         {
             tracing::error!(
                 %error, dir = %self.dir.display(),
@@ -208,7 +247,6 @@ impl WriterThread {
             );
             self.failure = Some((error.kind(), error.to_string()));
         }
-        jobs
     }
 
     fn write_with_checkpoint(&mut self, jobs: &[Job]) -> io::Result<()> {
