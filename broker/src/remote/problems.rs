@@ -13,6 +13,8 @@ use crate::mutex::lock;
 
 /// How long a failed read is reported. Only a consumer retries it, and the consumer may have given up.
 const READ_PROBLEM_DURATION: Duration = Duration::from_secs(15 * 60);
+/// The same for a failure of the whole bucket, which other work reports for as long as it lasts.
+const READ_OUTAGE_DURATION: Duration = Duration::from_secs(60);
 
 /// What can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -113,10 +115,30 @@ impl Problems {
 
     /// Returns the failing activities, with the cause and remedy of each.
     pub(crate) fn current(&self) -> Vec<(Activity, String)> {
+        self.current_at(Instant::now())
+    }
+
+    fn current_at(&self, now: Instant) -> Vec<(Activity, String)> {
         let mut problems = lock(&self.0);
         problems.retain(|activity, problem| {
-            *activity != Activity::TieredReads || problem.seen_at.elapsed() < READ_PROBLEM_DURATION
+            let duration = if problem.subject.is_empty() { READ_OUTAGE_DURATION } else { READ_PROBLEM_DURATION };
+            *activity != Activity::TieredReads || now < problem.seen_at + duration
         });
         problems.iter().map(|(activity, problem)| (*activity, problem.detail.clone())).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn read_that_nobody_retries_is_forgotten_sooner_after_an_outage_than_after_damage() {
+        for (subject, count) in [("", 0), ("orders-0 at offset 7", 1)] {
+            let problems = Problems::default();
+            problems.report(Activity::TieredReads, subject, "failed".to_owned());
+            assert_eq!(problems.current().len(), 1);
+            assert_eq!(problems.current_at(Instant::now() + READ_OUTAGE_DURATION).len(), count);
+        }
     }
 }
