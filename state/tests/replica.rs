@@ -197,13 +197,14 @@ fn follower_joins_the_isr_only_after_reaching_the_epoch_start() {
 
 #[test]
 fn follower_joins_the_isr_only_after_deleting_what_the_leader_has_deleted() {
-    for (log_start, isr) in [(Some(2), &[][..]), (Some(3), &[1, 2, 3]), (None, &[1, 2, 3])] {
+    for (log_start, is_tiered, isr) in [(2, false, &[][..]), (3, false, &[1, 2, 3]), (2, true, &[1, 2, 3])] {
         let mut leader = leader(&[1, 2]);
         send_fetch(&mut leader, 1, 3, 10);
         leader.on_follower_log_start(3, log_start);
+        leader.set_tiered(is_tiered);
         leader.on_log_changed(1, LogRange { start: 3, ..log(10) });
         leader.update_assignment(2, assignment(1, &[1, 2]));
-        assert_eq!(proposed_isr(leader.next_isr_change(2)), isr, "{log_start:?}");
+        assert_eq!(proposed_isr(leader.next_isr_change(2)), isr, "{log_start}");
     }
 }
 

@@ -476,6 +476,8 @@ impl ReplicaFetcher {
             self.with_waiting_consumers.insert(key);
         }
         match (has_records_response, is_position_unchanged) {
+            // Only another response makes the follower try again to save its log start offset.
+            (_, true) if partition.withholds_log_start() => self.back_off(key),
             (true, true) => followed.errors = FetchFailures::default(),
             (true, false) => {
                 followed.errors = FetchFailures::default();

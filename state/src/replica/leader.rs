@@ -56,6 +56,7 @@ pub struct PartitionLeader {
     high_watermark: i64,
     followers: Vec<FollowerProgress>,
     isr_request: IsrRequest,
+    is_tiered: bool,
 }
 
 /// A follower's replication progress.
@@ -68,7 +69,7 @@ struct FollowerProgress {
     /// The time at which the follower left the ISR, set only if its broker was alive and this leader had not proposed
     /// the removal. Such a follower may have a failed disk, so `is_eligible` delays its return.
     left_isr_ms: Option<u64>,
-    /// The follower's log start offset, if it must match the leader's.
+    /// The log start offset that the follower last reported.
     log_start: Option<i64>,
 }
 
@@ -119,6 +120,7 @@ impl PartitionLeader {
             high_watermark: high_watermark.clamp(log.start, log.end),
             log,
             isr_request: IsrRequest::default(),
+            is_tiered: false,
             assignment: Assignment { isr: Vec::new(), ..assignment.clone() },
         };
         leader.update_assignment(now_ms, assignment);
@@ -241,10 +243,15 @@ impl PartitionLeader {
     }
 
     /// Records the log start offset of an accepted fetch. A follower joins the ISR only once that has reached the leader's,
-    /// or its election would bring deleted records back. Pass `None` if each replica has its own log start offset.
-    pub fn on_follower_log_start(&mut self, broker_id: i32, log_start: Option<i64>) {
+    /// or its election would bring deleted records back.
+    pub fn on_follower_log_start(&mut self, broker_id: i32, log_start: i64) {
         let follower = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == broker_id);
-        follower.into_iter().for_each(|follower| follower.log_start = log_start);
+        follower.into_iter().for_each(|follower| follower.log_start = Some(log_start));
+    }
+
+    /// Each replica of a tiered partition evicts for itself, so their log start offsets need not match.
+    pub fn set_tiered(&mut self, is_tiered: bool) {
+        self.is_tiered = is_tiered;
     }
 
     /// Whether the follower repeats its previous fetch offset although records were available, which means that it did
@@ -337,7 +344,7 @@ impl PartitionLeader {
             let min_offset = self.high_watermark.max(self.epoch_start);
             follower.is_eligible(since_ms)
                 && follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= min_offset)
-                && follower.log_start.is_none_or(|start| start >= self.log.start)
+                && follower.log_start.is_none_or(|start| start >= self.log.start || self.is_tiered)
         };
         let change = self.isr_change(belongs_in_isr);
         let is_same = change.isr.len() == self.assignment.isr.len()

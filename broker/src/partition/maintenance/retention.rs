@@ -42,11 +42,12 @@ impl Partition {
             ..LogConfig::clone(&topic)
         };
         let trim = Trim::Retention { kept_from: end_offset };
-        let segments = self.trim_expired(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms), trim)?;
-        if segments > 0 {
+        let segments = self.trim_expired(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms), trim);
+        // The log start offset may have moved even after a failure.
+        if !matches!(segments, Ok(0)) {
             self.feeds.notify(self.key());
         }
-        Ok(segments)
+        segments
     }
 
     /// Drops the state of idle producers, and returns the time by which they expired. `None` if nothing may expire.

@@ -198,13 +198,15 @@ impl TotalRetention {
             for ((partition, segments), delete_counts) in partitions.iter().zip(&mut candidates).zip(delete_counts) {
                 let Some(last) = delete_counts.checked_sub(1) else { continue };
                 let trim = if partition.is_tiering_enabled() { Trim::Eviction } else { Trim::TotalSize };
-                match partition.trim_segments(segments[last].end_offset, trim) {
+                let trimmed = partition.trim_segments(segments[last].end_offset, trim);
+                // The log start offset may have moved even after a failure.
+                partition.feeds.notify(partition.key());
+                match trimmed {
                     Ok(bytes) => {
                         drop(segments.drain(..delete_counts));
                         count += delete_counts;
                         freed_bytes += bytes;
                         self.report_backup_gap(partition);
-                        partition.feeds.notify(partition.key());
                     }
                     Err(error) => {
                         // Give up on this log's segments, and free the space from other logs instead.

@@ -154,6 +154,7 @@ impl LeaderState {
 
     /// Records a follower's log start offset.
     pub(super) fn record_follower_log_start(&mut self, broker_id: i32, log_start: i64) {
+        self.leader.on_follower_log_start(broker_id, log_start);
         if self.follower_log_starts.insert(broker_id, log_start) != Some(log_start) {
             self.log_start_changed.notify_waiters();
         }

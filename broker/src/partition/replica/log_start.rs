@@ -71,7 +71,7 @@ impl Partition {
 
     /// Whether the leader must not acknowledge a deletion on this follower's word yet. One that is not electable does not hold
     /// it up, because its disk may be full, and deleting records is the remedy for that.
-    pub(super) fn withholds_log_start(&self) -> bool {
+    pub(crate) fn withholds_log_start(&self) -> bool {
         self.has_unsaved_log_start() && self.log_start.is_electable.load(Ordering::Acquire)
     }
 

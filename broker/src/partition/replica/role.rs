@@ -309,9 +309,7 @@ impl Partition {
             let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
             if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
-                // Each replica of a tiered partition evicts for itself, and the metadata has the log start offset.
-                let common_start = Some(log_start).filter(|_| !self.is_tiering_enabled());
-                leader_state.leader.on_follower_log_start(fetch.replica.broker_id, common_start);
+                leader_state.leader.set_tiered(self.is_tiering_enabled());
             }
             decision
         });
@@ -363,18 +361,22 @@ impl Partition {
     pub(crate) fn check_lagging_replicas(self: &Arc<Self>) {
         // Clear the flag first, so that later appends queue another check.
         self.is_lag_check_queued.store(false, Ordering::Release);
-        self.update_leader_state(|leader_state, _| leader_state.request_isr_check());
+        self.update_leader_state(|leader_state, _| {
+            leader_state.leader.set_tiered(self.is_tiering_enabled());
+            leader_state.request_isr_check();
+        });
     }
 
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
     /// the disk.
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64, trim: Trim) -> Result<i64, StorageError> {
-        let start = self.write_log(|_| self.trim_to(offset, trim))?;
+        // The log start offset may have moved even if this fails.
+        let start = self.write_log(|_| self.trim_to(offset, trim));
         if self.is_replicated() {
             self.advance_high_watermark();
             self.feeds.notify(self.key());
         }
-        Ok(start)
+        start
     }
 
     /// Waits until the logs of the leader and of `awaited_followers` all start at or after `start`, and returns the lowest
