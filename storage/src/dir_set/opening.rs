@@ -231,8 +231,8 @@ impl Opener<'_> {
         let reason = if disk.list(path).is_err_and(|error| error.kind() == ErrorKind::NotFound) {
             "it does not exist; mount its disk, or create the directory if the disk was replaced"
         } else if *recorded != DirRecord::at(disk, path) {
-            "it is empty and its disk is not mounted; mount the disk, or run `kafka-storage format --ignore-formatted` \
-             to use the directory without it"
+            "it is empty, because its disk is not mounted or an empty file system is mounted over it; restore the mounts, or \
+             run `kafka-storage format --ignore-formatted` to use the directory without its data"
         } else {
             warn!(dir = %path.display(), "log directory is empty; treating it as a replaced disk whose replicas are lost");
             return Ok(());

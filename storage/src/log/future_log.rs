@@ -290,7 +290,7 @@ impl FrozenLog<'_> {
             std::mem::swap(&mut writer.producers, &mut self.writer.producers);
         }
         *lock(&successor.epochs) = lock(&log.epochs).clone();
-        if self.writer.has_dir {
+        if !log.segments().is_empty() {
             // Opening the copy may have removed an epoch without records from its file.
             lock(&successor.epochs).mark_unsaved();
         }

@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 use super::{PartitionLog, WriterState};
 use crate::config::LogConfig;
 use crate::error::StorageError;
+use crate::metadata_files::deletion_marker;
 use crate::metadata_files::manifest::{LastSegment, Manifest};
 use crate::mutex::lock;
 use crate::producers::snapshot_path;
@@ -62,16 +63,20 @@ impl PartitionLog {
             let _flush_guard = lock(&self.flush_lock);
             if writer.has_dir { self.sync_names_and_epochs() } else { Ok(()) }
         };
-        let is_full = is_disk_full(save_epochs())? || lacks_snapshot;
-        self.delete_oldest_segments(self.count_segments_below(start), is_full)?;
-        if lacks_snapshot {
-            writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
+        let count = self.count_segments_below(start);
+        match save_epochs() {
+            Ok(()) if !lacks_snapshot => return self.delete_oldest_segments(count, false),
+            Err(error) if count == 0 || !error.is_disk_full() => return Err(error),
+            _ => {}
         }
-        if is_full {
-            save_epochs()?;
-            self.update_manifest();
-        }
-        Ok(())
+        let first = self.segments()[count].base_offset();
+        // Without room even for its name, a crash costs this replica a repair.
+        is_disk_full(deletion_marker::create(disk, &self.dir, first))?;
+        self.delete_oldest_segments(count, true)?;
+        save_epochs()?;
+        self.update_manifest();
+        deletion_marker::remove(disk, &self.dir, first)?;
+        if lacks_snapshot { writer.producers.save(disk, &snapshot_path(&self.dir, end), None) } else { Ok(()) }
     }
 
     /// Drops the state of idle producers, removes the segments that exceed the retention limits and returns their

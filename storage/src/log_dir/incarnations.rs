@@ -12,6 +12,7 @@ use protocol::Uuid;
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::file_io::{read_file, replace_file};
+use crate::removal;
 
 const FILE: &str = ".runs";
 
@@ -36,7 +37,20 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, incarnations: &[Uuid]) -> Resul
         let checksum = identity_checksum(out.get_ref().file());
         out.write_all(&[&bytes[..], &checksum].concat())
     });
-    written.map_err(StorageError::io("write", &path))
+    match written.map_err(StorageError::io("write", &path)) {
+        // The directory must open on a full disk, or nothing could be deleted from it.
+        Err(error) if error.is_disk_full() => overwrite(disk, &path, bytes).map_err(|_| error),
+        written => written,
+    }
+}
+
+/// If this is interrupted, some of the earlier IDs remain, or the directory counts as a copy.
+fn overwrite(disk: &dyn Disk, path: &Path, mut bytes: Vec<u8>) -> std::io::Result<()> {
+    let file = disk.open(path, false)?;
+    bytes.extend(identity_checksum(&*file));
+    file.write_at(&bytes, 0)?;
+    removal::truncate_derived(&*file, path, bytes.len() as u64)?;
+    file.sync()
 }
 
 fn identity_checksum(file: &dyn DiskFile) -> [u8; 4] {

@@ -97,6 +97,10 @@ impl Manifest {
         self.0.last().is_some_and(|last| last.base_offset >= base_offset)
     }
 
+    pub(crate) fn starts_after(&self, base_offset: i64) -> bool {
+        self.0.first().is_some_and(|first| first.base_offset > base_offset)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -201,9 +205,9 @@ pub(crate) fn lists_as_sealed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segme
 /// Lists the segments of a log that is being closed. Unless it `flushes`, a power loss can destroy the manifest until the
 /// caller has flushed the file system.
 pub(crate) fn seal(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], flushes: bool) {
-    let (path, text) = (dir.join(FILE), Manifest::of(segments, LastSegment::Sealed).render(0));
-    let write = if flushes && segments.len() > 1 { write_file } else { write_unflushed };
-    if let Err(error) = write(disk, &path, text.as_bytes()) {
+    let (path, manifest) = (dir.join(FILE), Manifest::of(segments, LastSegment::Sealed));
+    let write = if flushes && manifest.is_needed() { write_file } else { write_unflushed };
+    if let Err(error) = write(disk, &path, manifest.render(0).as_bytes()) {
         debug!(path = %path.display(), %error, "cannot add the last segment's size to the segment manifest");
     }
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod checkpoint;
 pub(crate) mod copied_gaps;
+pub(crate) mod deletion_marker;
 pub(crate) mod leader_epochs;
 pub(crate) mod manifest;
 pub(crate) mod partition_inventory;

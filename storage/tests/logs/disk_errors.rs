@@ -314,8 +314,10 @@ fn an_epoch_that_could_not_be_written_is_written_later() {
 
 #[test]
 fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
-    let expiring = LogConfig { retention_ms: Some(1), delete: true, file_delete_delay_ms: 60_000, ..small_segments() };
-    for (start, is_requested) in [(4, true), (9, true), (4, false), (9, false)] {
+    let expiring = LogConfig { retention_ms: Some(1), delete: true, file_delete_delay_ms: 60_000, ..config() };
+    // A log with one segment has no manifest.
+    for (start, is_requested, segment_bytes) in [(4, true, 700), (9, true, 700), (4, false, 700), (9, false, 7_000)] {
+        let expiring = LogConfig { segment_bytes, ..expiring.clone() };
         let (disk, path) = (FaultyDisk::default(), tempdir());
         let (dir, log) = open_first_partition(&disk, path.path(), expiring.clone());
         (0..9).for_each(|_| _ = append(&log, plain_batch(1, 0, &[b'x'; 250])).unwrap());
@@ -334,6 +336,40 @@ fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
         disk.clear_faults();
         let log = open_dir(&disk, path.path()).open_replica(&partition(0), topic_id(1), config(), true).unwrap();
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (start, 9));
+    }
+}
+
+#[test]
+fn segment_whose_deletion_from_a_full_disk_was_interrupted_is_indexed_again() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
+    (0..3).for_each(|_| _ = append(&log, plain_batch(1, 0, &[b'x'; 250])).unwrap());
+    log.close().unwrap();
+    dir.close_clean([&log].into_iter()).unwrap();
+    drop((dir, log));
+    let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
+    append(&log, plain_batch(1, 5_000, b"v")).unwrap();
+    log.flush().unwrap();
+    dir.checkpoint([&log].into_iter()).unwrap();
+    for (operation, suffix) in [(Operation::Write, ".tmp"), (Operation::Write, "index"), (Operation::Rename, "")] {
+        disk.inject(Fault { times: u64::MAX, ..one_time_fault(operation, suffix, ErrorKind::StorageFull) });
+    }
+    log.advance_log_start_offset(4, 9).unwrap_err();
+    drop((dir, log));
+    disk.clear_faults();
+    let (_dir, log) = open_first_partition(&disk, path.path(), small_segments());
+    assert_eq!(log.offset_of_max_timestamp().unwrap(), Some((3, 5_000)));
+}
+
+#[test]
+fn incarnations_are_recorded_on_a_full_disk() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, ids) = (open_dir(&disk, path.path()), [1, 2, 3].map(topic_id));
+    dir.record_incarnations(&ids[..1]).unwrap();
+    disk.inject(Fault { times: u64::MAX, ..one_time_fault(Operation::Write, ".tmp", ErrorKind::StorageFull) });
+    for recorded in [&ids[..], &ids[2..]] {
+        dir.record_incarnations(recorded).unwrap();
+        assert_eq!(dir.incarnations().unwrap(), recorded);
     }
 }
 

@@ -49,9 +49,10 @@ fn segment(base_offset: i64) -> PathBuf {
 #[test]
 fn manifest_survives_a_power_loss_after_a_clean_shutdown() {
     for seed in 0..50 {
-        let disk = populate(0);
+        let start_offset = [0, SEGMENTS][seed as usize % 2];
+        let disk = populate(start_offset);
         disk.restart(&mut Rng::with_seed(seed));
-        disk.remove_file(&segment(0)).unwrap();
+        [segment(start_offset), EPOCHS.into()].iter().for_each(|path| disk.remove_file(path).unwrap());
         assert!(matches!(open(&open_dir(&disk), false), Err(StorageError::Corrupt { .. })), "seed {seed}");
     }
 }

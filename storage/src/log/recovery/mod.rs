@@ -24,9 +24,9 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::file_io::remove_file;
-use crate::metadata_files::copied_gaps;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::manifest::{self, Manifest};
+use crate::metadata_files::{copied_gaps, deletion_marker};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
 use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
 use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
@@ -74,10 +74,9 @@ impl Checkpointed<'_> {
     /// Checks that a log without segments had no records.
     fn check_empty(&self, dir: &Path, epochs: Option<&LeaderEpochs>) -> Result<(), StorageError> {
         // The epochs are saved after the first segment is created, and cleared before the last one is removed. Earlier
-        // releases cleared them afterwards, but only in a follower or a log that restarts at a later offset.
+        // releases cleared them afterwards, when they reset a follower's log.
         let had_epochs = epochs.is_some_and(|epochs| epochs.starts_before(i64::MAX));
-        let is_first_segment_lost = had_epochs && !self.is_replicated && self.log_start_offset <= 0;
-        if is_first_segment_lost || self.recovery_point > self.log_start_offset.max(0) {
+        if had_epochs && !self.is_replicated || self.recovery_point > self.log_start_offset.max(0) {
             let reason = "its segments are missing".to_owned();
             return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
@@ -89,11 +88,12 @@ impl Checkpointed<'_> {
 
     /// Checks that the records before the `first` segment were deleted on purpose.
     fn check_start(&self, disk: &dyn Disk, dir: &Path, first: i64, manifest: &Manifest) -> Result<(), StorageError> {
-        // Kafka and all releases cut the leader epochs before they remove a segment.
+        // Kafka and all releases cut the leader epochs before they remove a segment, unless the disk is full.
         if !self.is_replicated
             || first <= self.log_start_offset
             || manifest.reaches(first)
             || LeaderEpochs::open(disk, dir)?.is_some_and(|epochs| !epochs.starts_before(first))
+            || deletion_marker::exists(disk, dir, first)?
         {
             return Ok(());
         }
@@ -277,7 +277,8 @@ fn open_closed(
         let forbids_gap = is_unlisted && checkpointed.is_replicated && *next > checkpointed.log_start_offset;
         let loader = SegmentLoader { next_base: Some(*next), forbids_gap, ..*loader };
         let is_flushed = checkpointed.clean || *next <= checkpointed.recovery_point;
-        let is_trusted = loader.epochs_known && is_flushed && !is_unlisted;
+        // A segment that was about to be deleted from a full disk may have incomplete indexes.
+        let is_trusted = loader.epochs_known && is_flushed && !is_unlisted && !loader.manifest.starts_after(*base);
         if is_trusted && let Some((segment, _)) = loader.open_trusted(*base)? {
             segments.push(segment);
         } else {
