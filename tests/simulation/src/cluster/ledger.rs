@@ -178,6 +178,11 @@ impl Ledger {
         log.deleted_below = log.deleted_below.max(offset);
     }
 
+    /// An unclean leader may have missed a deletion. It must still have all records.
+    pub(super) fn forget_confirmed_deletions(&mut self) {
+        self.logs.values_mut().for_each(|log| log.deleted_below = 0);
+    }
+
     /// Checks a read from the cluster, and learns from it.
     pub(super) fn check_read(&mut self, partition: &TopicPartition, read: &Read, now: Duration) -> Checked {
         for (offset, id) in &read.records {

@@ -33,6 +33,8 @@ pub(super) struct Node {
     /// A wrong setting for its next starts, as a flag.
     pub(super) mistake: RefCell<String>,
     process: Cell<Process>,
+    /// What its earlier processes have printed since [`Node::take_output`].
+    earlier_output: RefCell<String>,
     /// The number of faults that keep the broker from starting.
     holds: Cell<u32>,
     is_retired: Cell<bool>,
@@ -69,6 +71,7 @@ impl Node {
             is_damaged: Cell::new(false),
             mistake: RefCell::default(),
             process: Cell::new(spawn("")),
+            earlier_output: RefCell::default(),
             holds: Cell::new(0),
             is_retired: Cell::new(false),
         });
@@ -96,6 +99,7 @@ impl Node {
                 return;
             }
             self.machine.power_on();
+            self.earlier_output.borrow_mut().push_str(&self.process().output());
             self.process.set(spawn(&self.mistake.borrow()));
         }
     }
@@ -106,6 +110,11 @@ impl Node {
 
     pub(super) fn is_running(&self) -> bool {
         self.process().exit().is_none()
+    }
+
+    /// What the running broker has printed, and those that have ended since the last call.
+    pub(super) fn take_output(&self) -> String {
+        self.earlier_output.take() + &self.process().output()
     }
 
     pub(super) fn last_lines(&self, count: usize) -> String {

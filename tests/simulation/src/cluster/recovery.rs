@@ -57,6 +57,9 @@ pub(super) async fn heal_and_check(world: &World) {
     if !restarts {
         evict_tiered_records(world).await;
     }
+    if world.nodes().iter().filter(|node| node.take_output().contains("unclean=true")).count() > 0 {
+        world.ledger().forget_confirmed_deletions();
+    }
     persist(world, "doctor", async || check_doctor(world).await).await;
     persist(world, "reading all data", async || check_data(world).await).await;
     check_setting(world).await;
@@ -133,7 +136,10 @@ async fn resolve_refused_elections(world: &World) {
 
 fn refuses_to_start(node: &Node) -> bool {
     // A node whose cluster ID is damaged keeps waiting for its cluster, and logs this remedy.
-    node.failures.get() >= REFUSALS_MAX || node.last_lines(20).contains("give it an empty data directory")
+    let has_wrong_id = node.last_lines(20).contains("give it an empty data directory");
+    // A node that had lost all else has used a bare mount point, and an empty disk now hides that.
+    let has_hidden_dir = node.process().output().contains("an empty file system is mounted over it");
+    node.failures.get() >= REFUSALS_MAX || has_wrong_id || has_hidden_dir
 }
 
 fn require(is_met: bool, what: String) -> Result<(), ClientError> {
