@@ -35,8 +35,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     }
 }
 
-/// A seed gives the same run in every build. One seed therefore uses the tests' build, which is quick to change, and
-/// many use an optimized one.
+/// One seed uses the tests' build, which is quick to change and repeats their failures. Many use an optimized one.
 fn cluster_command(args: &[String]) -> Command {
     let mut cargo = process::cargo();
     if args.iter().any(|flag| flag == "--seed") {

@@ -101,7 +101,9 @@ pub(crate) fn run(options: &Options) -> ExitCode {
          {speed:.0} per CPU-minute"
     );
     let Some(first) = failed.iter().min() else { return ExitCode::SUCCESS };
-    println!("{} seeds failed; `cargo xtask simulate --seed {first}` replays the first with a trace", failed.len());
+    // Another build can take another course with the same seed.
+    let program = std::env::args().next().unwrap_or_default();
+    println!("{} seeds failed; `{program} --seed {first}` replays the first with a trace", failed.len());
     ExitCode::FAILURE
 }
 

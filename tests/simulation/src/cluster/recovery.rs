@@ -138,7 +138,8 @@ fn refuses_to_start(node: &Node) -> bool {
     // A node whose cluster ID is damaged keeps waiting for its cluster, and logs this remedy.
     let has_wrong_id = node.last_lines(20).contains("give it an empty data directory");
     // A node that had lost all else has used a bare mount point, and an empty disk now hides that.
-    let has_hidden_dir = node.process().output().contains("an empty file system is mounted over it");
+    let has_hidden_dir =
+        node.is_running() && node.process().output().contains("an empty file system is mounted over it");
     node.failures.get() >= REFUSALS_MAX || has_wrong_id || has_hidden_dir
 }
 
