@@ -1,8 +1,8 @@
 //! `wal.checkpoint`: how much of the log is known to be durable, and which entry is known to be committed.
 //!
 //! The log alone cannot tell a torn write from damage to flushed records, and it cannot show that its own end is
-//! missing. The writer therefore overwrites this file after every flush of the log. No commit waits for the checkpoint's own
-//! flush, which follows in the next pause: an older checkpoint is still a correct lower bound, and an unreadable one is ignored.
+//! missing. After every flush of the log, the writer therefore overwrites and flushes this file before it acknowledges
+//! anything. An older checkpoint is still a correct lower bound, and an unreadable one is ignored.
 
 use std::io;
 use std::path::Path;
@@ -51,15 +51,12 @@ impl Checkpoint {
         file_io::remove_if_exists(disk, &path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
     }
 
-    /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that after a power loss it cannot
-    /// contain the old blocks of a deleted file.
-    pub(super) fn open(&self, disk: &dyn Disk, dir: &Path, is_new: bool) -> Result<Arc<dyn DiskFile>, RaftError> {
+    /// Stores this checkpoint durably, and returns the file for [`Checkpoint::write`].
+    pub(super) fn open(&self, disk: &dyn Disk, dir: &Path) -> Result<Arc<dyn DiskFile>, RaftError> {
         let path = dir.join(FILE_NAME);
         let file = disk.open(&path, true).map_err(RaftError::io("open", &path))?;
         self.write(&*file).map_err(RaftError::io("write", &path))?;
-        if is_new {
-            file.sync().map_err(RaftError::io("flush", &path))?;
-        }
+        file.sync().map_err(RaftError::io("flush", &path))?;
         Ok(file)
     }
 

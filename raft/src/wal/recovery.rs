@@ -53,7 +53,7 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Resul
     let (active, truncated_bytes) = replay.read_last_file(&last, paths.is_empty())?;
     let state = replay.finish(dir, &last)?;
     let recovered = Checkpoint { durable: active.end(), committed: state.committed };
-    let checkpoint_file = recovered.open(disk, dir, checkpoint.is_none())?;
+    let checkpoint_file = recovered.open(disk, dir)?;
     Ok(RecoveredWal { state, active, checkpoint_file, durable: recovered.durable, truncated_bytes })
 }
 
@@ -62,7 +62,7 @@ fn create(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredW
     let path = writer::path(dir, number);
     let mut state = WalState::new(file_bytes_max);
     let prologue = state.file_prologue(number);
-    let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
+    let checkpoint_file = Checkpoint::default().open(disk, dir)?;
     let file = file_io::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
     // No flush is needed here: the flush after the first real write also covers these initial records.
     file.write_at(&prologue, 0).map_err(RaftError::io("write", &path))?;

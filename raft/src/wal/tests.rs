@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::testing::{StoreBuilder, Suite};
@@ -402,20 +401,19 @@ async fn committed_id_is_persisted_but_never_ahead_of_the_log() {
 }
 
 #[tokio::test]
-async fn checkpoint_is_flushed_in_the_next_pause_and_a_failure_of_that_stops_the_log() {
-    let (disk, dir) = (simdisk::SimDisk::default(), Path::new("/metadata"));
-    storage::file_io::create_dir(&disk, dir).unwrap();
-    let mut wal = WalStore::open(Arc::new(disk.clone()), dir.to_owned()).unwrap();
-    disk.fail_sync_after(1);
-    // The append takes one flush, and the checkpoint another. On a slow machine, the checkpoint's comes first.
-    let _ = wal.blocking_append([entry(0, 0)]).await;
-    let flushed = async {
-        while disk.is_sync_failure_pending() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), flushed).await.unwrap();
-    assert!(wal.flush().await.is_err());
+async fn damage_to_an_entry_that_was_acknowledged_just_before_a_power_loss_is_not_treated_as_a_torn_write() {
+    for seed in 0..20 {
+        let (disk, dir) = (simdisk::SimDisk::default(), Path::new("/metadata"));
+        storage::file_io::create_dir(&disk, dir).unwrap();
+        let mut wal = WalStore::open(Arc::new(disk.clone()), dir.to_owned()).unwrap();
+        wal.blocking_append([entry(0, 0)]).await.unwrap();
+        disk.restart(&mut fastrand::Rng::with_seed(seed));
+
+        let file = storage::Disk::open(&disk, &super::writer::path(dir, 0), false).unwrap();
+        file.write_at(b"??", file.len().unwrap() - 2).unwrap();
+        let reopened = WalStore::open(Arc::new(disk.clone()), dir.to_owned());
+        assert!(matches!(reopened.err(), Some(RaftError::Corrupt { .. })), "seed {seed}");
+    }
 }
 
 #[tokio::test]

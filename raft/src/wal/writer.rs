@@ -162,45 +162,12 @@ impl WriterThread {
     #[cfg(not(simulation))]
     pub(super) fn spawn(mut self) -> io::Result<()> {
         let thread = std::thread::Builder::new().name("metadata-log".to_owned());
-        thread.spawn(move || self.run()).map(drop)
-    }
-
-    /// Writes until the queue is closed, and flushes the checkpoint soon after the log has grown.
-    #[cfg(not(simulation))]
-    fn run(&mut self) {
-        use std::task::{Context, Poll, Wake, Waker};
-
-        const CHECKPOINT_FLUSH_DELAY: Duration = Duration::from_millis(200);
-
-        /// The queue has no blocking receive with a timeout.
-        struct Unpark(std::thread::Thread);
-
-        impl Wake for Unpark {
-            fn wake(self: Arc<Self>) {
-                self.0.unpark();
+        thread.spawn(move || {
+            while let Some(first) = self.queue.blocking_recv() {
+                self.write_group(first);
             }
-        }
-
-        let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
-        // The previous process may have ended before it flushed the checkpoint.
-        let (mut flushed, mut flush_at) = (None, None);
-        loop {
-            if flushed != Some(self.checkpoint.durable) {
-                flush_at = flush_at.or_else(|| Some(Instant::now() + CHECKPOINT_FLUSH_DELAY));
-            }
-            match self.queue.poll_recv(&mut Context::from_waker(&waker)) {
-                Poll::Ready(Some(first)) => self.write_group(first),
-                Poll::Ready(None) => return,
-                Poll::Pending => match flush_at.map(|at| at.saturating_duration_since(Instant::now())) {
-                    None => std::thread::park(),
-                    Some(Duration::ZERO) => {
-                        self.write_or_stop(|writer| writer.checkpoint_file.sync());
-                        (flushed, flush_at) = (Some(self.checkpoint.durable), None);
-                    }
-                    Some(delay) => std::thread::park_timeout(delay),
-                },
-            }
-        }
+        })?;
+        Ok(())
     }
 
     /// Writes the queued jobs. Returns false if the queue was empty.
@@ -231,14 +198,8 @@ impl WriterThread {
                 Task::Commit(committed) => self.checkpoint.committed = committed,
             }
         }
-        self.write_or_stop(|writer| writer.write_with_checkpoint(&jobs));
-        jobs
-    }
-
-    /// After a failure, nothing more is written, and the next job stops the broker.
-    fn write_or_stop(&mut self, write: impl FnOnce(&mut WriterThread) -> io::Result<()>) {
         if self.failure.is_none()
-            && let Err(error) = write(self)
+            && let Err(error) = self.write_with_checkpoint(&jobs)
         {
             tracing::error!(
                 %error, dir = %self.dir.display(),
@@ -247,17 +208,20 @@ impl WriterThread {
             );
             self.failure = Some((error.kind(), error.to_string()));
         }
+        jobs
     }
 
     fn write_with_checkpoint(&mut self, jobs: &[Job]) -> io::Result<()> {
         if let Some(version) = jobs.iter().filter_map(|job| job.raised_version).max() {
             format_version::prepare_for(&*self.disk, &self.dir, version)?;
         }
-        if !jobs.is_empty() {
-            self.write_all(jobs)?;
-            self.checkpoint.durable = self.active.end();
+        if jobs.is_empty() {
+            return self.checkpoint.write(&*self.checkpoint_file);
         }
-        self.checkpoint.write(&*self.checkpoint_file)
+        self.write_all(jobs)?;
+        self.checkpoint.durable = self.active.end();
+        self.checkpoint.write(&*self.checkpoint_file)?;
+        self.checkpoint_file.sync()
     }
 
     fn finish_group(&mut self, jobs: Vec<Job>) {
@@ -305,7 +269,7 @@ impl WriterThread {
         file_io::write_file(disk, &new, content)?;
         self.active = ActiveFile { file: disk.open(&new, false)?, number, bytes: content.len() as u64 };
         // The checkpoint file may have been deleted too.
-        self.checkpoint_file = self.checkpoint.open(disk, &self.dir, true).map_err(io::Error::other)?;
+        self.checkpoint_file = self.checkpoint.open(disk, &self.dir).map_err(io::Error::other)?;
         let files = dir_listing::list(disk, &self.dir, ".log").map_err(io::Error::other)?;
         let superseded = Deletion::Superseded { newer_count: usize::from(files.contains(&new)) };
         files.iter().filter(|old| **old != new).try_for_each(|old| removal::remove_file(disk, old, superseded))?;
