@@ -87,6 +87,15 @@ impl PartitionLog {
         Ok(next.map(|next| record_moved_batch(segment, gap.offsets.start, &next)))
     }
 
+    /// The flushed offset, or the end of the batches before a last one that has moved. A recovery point after that batch would
+    /// confirm its offset at the next start.
+    pub(crate) fn trusted_flushed_offset(&self) -> i64 {
+        let flushed_offset = self.flushed_offset();
+        let last_damage = self.segments().last().and_then(|segment| segment.damage().pop());
+        let moved = last_damage.filter(|damage| damage.has_outside_evidence && damage.offsets.end >= flushed_offset);
+        moved.map_or(flushed_offset, |damage| damage.offsets.start.min(flushed_offset))
+    }
+
     /// Checks the base offset of the last batch of a log that was just opened. If it is too high, nothing overlaps it, and
     /// the next append would hide the damage for good.
     pub(super) fn check_last_batch(&self) {

@@ -366,7 +366,7 @@ impl LogDir {
     fn write_checkpoints(&self, logs: &[&PartitionLog]) -> Result<(), StorageError> {
         let offsets = logs.iter().filter(|log| !log.is_deleted()).map(|log| LogOffsets {
             partition: log.partition(),
-            flushed_offset: log.flushed_offset(),
+            flushed_offset: log.trusted_flushed_offset(),
             log_start_offset: log.log_start_offset(),
             high_watermark: log.high_watermark(),
         });

@@ -23,7 +23,7 @@ const CHECKSUM_DIGITS: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ManifestEntry {
     base_offset: i64,
-    /// The minimum size of the segment's data file; 0 for a segment that is still being written.
+    /// The size of the segment's data file; 0 for a segment that is still being written. The last one may have grown since.
     size_bytes: u64,
     /// The [`index_checksum`] of the segment, computed when its data file was `size_bytes` long.
     index_checksum: u32,
@@ -121,10 +121,17 @@ impl Manifest {
         Err(StorageError::Corrupt { path, position: 0, reason })
     }
 
-    /// Fails with [`StorageError::Corrupt`] if the segment is shorter than listed.
+    /// Fails with [`StorageError::Corrupt`] if the segment is shorter than listed, or has grown since the log rolled. A copy
+    /// from before a compaction is longer, but lacks the records of the segments that were merged into this one.
     pub(crate) fn check_size(&self, dir: &Path, base: i64, size_bytes: u64) -> Result<(), StorageError> {
-        let Some(entry) = self.entry(base).filter(|entry| size_bytes < entry.size_bytes) else { return Ok(()) };
-        let reason = format!("the segment is truncated: it had {} bytes", entry.size_bytes);
+        let listed_bytes = self.entry(base).map_or(0, |entry| entry.size_bytes);
+        let reason = if size_bytes < listed_bytes {
+            format!("the segment is truncated: it had {listed_bytes} bytes")
+        } else if size_bytes > listed_bytes && listed_bytes > 0 && self.reaches(base + 1) {
+            format!("the segment was replaced: it had {listed_bytes} bytes")
+        } else {
+            return Ok(());
+        };
         Err(StorageError::Corrupt { path: dir.join(file_name(base, ".log")), position: size_bytes, reason })
     }
 

@@ -158,6 +158,23 @@ fn a_missing_segment_is_not_skipped() {
 }
 
 #[test]
+fn a_segment_from_before_a_compaction_is_not_taken_for_its_result() {
+    let fixture = Fixture::new(10, true);
+    let first = fixture.locate(0).0;
+    let uncompacted = fs::read(&first).unwrap();
+    fixture.log.set_config(LogConfig { segment_bytes: 1 << 20, ..LogConfig::clone(&fixture.log.config()) });
+    fixture.log.set_high_watermark(fixture.log.log_end_offset());
+    fixture.log.compact(1_000, 1 << 16, &NoThrottle).unwrap().unwrap();
+    assert_eq!(files(fixture.path.path(), ".log").len(), 2, "two segments were merged");
+    let Fixture { dir, log, path, .. } = fixture.restart(|_| ());
+    drop((log, dir));
+
+    fs::write(&first, uncompacted).unwrap();
+    let opened = open_dir(&FaultyDisk::default(), path.path()).open_log(&partition(0), topic_id(1), config());
+    assert!(matches!(&opened, Err(StorageError::Corrupt { path, .. }) if *path == first), "{opened:?}");
+}
+
+#[test]
 fn a_last_batch_that_moved_while_the_log_was_closed_is_damage() {
     for compact in [false, true] {
         let fixture = Fixture::new(10, compact);
@@ -209,6 +226,16 @@ fn gaps_stay_legitimate_after_the_cleanup_policy_changes() {
     follower.log.accept_gaps().unwrap();
     let follower = follower.restart(|_| ());
     assert_eq!((scrub(&follower.log), follower.log.unexplained_gap()), (Vec::new(), None));
+}
+
+#[test]
+fn a_moved_last_batch_is_still_damage_after_another_restart() {
+    for compact in [false, true] {
+        let fixture = Fixture::new(10, compact);
+        let (segment, position) = fixture.locate(BATCHES - 1);
+        let fixture = fixture.restart(|_| flip_bit(&segment, position + 7, 6)).restart(|_| ());
+        assert_eq!(fixture.log.first_implausible_offset(5).unwrap(), Some(22), "compact: {compact}");
+    }
 }
 
 #[test]
