@@ -31,14 +31,20 @@ pub(super) struct LogReporter {
 /// Problems found in this broker's replicas.
 struct ReplicaProblems {
     offline: BTreeMap<PartitionKey, RepairStage>,
-    /// For each open log whose tail has an impossible offset or leader epoch, the offset from which it cannot be
-    /// trusted.
-    implausible: BTreeMap<PartitionKey, i64>,
+    bad_tails: BTreeMap<PartitionKey, BadTail>,
+}
+
+/// Why the end of an open log cannot be trusted.
+enum BadTail {
+    /// From this offset on, it is damaged or has an impossible offset or leader epoch.
+    ImplausibleFrom(i64),
+    /// It cannot be checked. If that is due to damage, the scrubber reports it.
+    Unreadable,
 }
 
 /// Checks the last batch of each log that takes part in an election, and reports the log as corrupt if the batch has an
 /// impossible offset or leader epoch.
-async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<PartitionKey, i64> {
+async fn find_bad_tails(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<PartitionKey, BadTail> {
     let node_id = cluster.node_id();
     if leaderless_partitions(&image, node_id).next().is_none() {
         return BTreeMap::new();
@@ -47,15 +53,20 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
         let mut found = BTreeMap::new();
         for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let Some(partition) = partitions.get_open(topic.id, index) else { continue };
-            // Skip a log that cannot be read: the scrubber (the background checksum scan) reports those.
-            let checked = partition.read_log(|log| log.first_implausible_offset(state.leader_epoch));
-            let Ok(Some(offset)) = checked else { continue };
+            let offset = match partition.read_log(|log| log.first_implausible_offset(state.leader_epoch)) {
+                Ok(Some(offset)) => offset,
+                Ok(None) => continue,
+                Err(_) => {
+                    found.insert((topic.id, index), BadTail::Unreadable);
+                    continue;
+                }
+            };
             // Discard the result if a leader was elected meanwhile, because the log may then have changed during the
             // check.
             if partition.leader_epoch() == state.leader_epoch {
                 let reason = format!("a batch at offset {offset} or later has a wrong offset or leader epoch");
                 partitions.report_corruption(topic.id, index, &reason);
-                found.insert((topic.id, index), offset);
+                found.insert((topic.id, index), BadTail::ImplausibleFrom(offset));
             }
         }
         found
@@ -100,8 +111,8 @@ impl LogReporter {
         )
         .await;
 
-        let implausible = find_implausible(cluster, Arc::clone(&image)).await;
-        let problems = ReplicaProblems { offline: cluster.partitions().offline_replicas(), implausible };
+        let bad_tails = find_bad_tails(cluster, Arc::clone(&image)).await;
+        let problems = ReplicaProblems { offline: cluster.partitions().offline_replicas(), bad_tails };
         let (mut reports, mut logged, mut any_leaderless) = (Vec::new(), BTreeMap::new(), false);
         for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let key = (topic.id, index);
@@ -142,11 +153,14 @@ impl LogReporter {
             (Some(RepairStage::Unreported), _) if state.replicas.len() > 1 => return None,
             (Some(RepairStage::Unreported), _) => (LogSummary::default(), true),
             (None, Some(partition)) => {
-                let implausible_from = problems.implausible.get(&key).copied();
+                let (implausible_from, is_unreadable) = match problems.bad_tails.get(&key) {
+                    Some(BadTail::ImplausibleFrom(offset)) => (Some(*offset), false),
+                    other => (None, other.is_some()),
+                };
                 let log = partition.log_summary(state.leader_epoch, implausible_from)?;
                 // No follower could reach the end of this log, so none could ever take over from it.
                 let defers = implausible_from.is_some() && has_other_electable(state, cluster.node_id());
-                (log, defers || partition.is_offline() || !partition.meets_durability())
+                (log, defers || is_unreadable || partition.is_offline() || !partition.meets_durability())
             }
             // The log is not open. If this is the partition's only replica, report an empty log, because a sole replica
             // without files is not opened until it leads. Otherwise send no report yet.

@@ -3,6 +3,7 @@
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use super::PartitionLog;
 use crate::error::StorageError;
@@ -10,13 +11,28 @@ use crate::mutex::lock;
 use crate::segment::intact_batches::segment_bases;
 use crate::segment::scan::scan;
 
+enum LastBatch {
+    Absent,
+    Plausible {
+        epoch: i32,
+    },
+    /// It is unreadable, or follows a gap. `offset` is where the batches before it end.
+    Damaged {
+        offset: i64,
+    },
+}
+
 impl PartitionLog {
     /// Checks that the log's files still exist under their names. Writes to a removed file succeed, but are lost when
     /// the process ends.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if a segment is missing or truncated, or an I/O error.
+    /// [`StorageError::Corrupt`] if a segment is missing or truncated, or an I/O error. That is a full disk if one has
+    /// interrupted a truncation or a compaction, after which the log must be opened again.
     pub fn check_files(&self) -> Result<(), StorageError> {
+        if self.ran_out_of_space.load(Ordering::Acquire) {
+            return Err(StorageError::io("change the segments in", &self.dir)(ErrorKind::StorageFull.into()));
+        }
         // Rolling, retention and compaction rename files under the writer lock, so a check without the lock can fail
         // spuriously. Repeat a failed check under the lock.
         self.compare_files().or_else(|_| {
@@ -29,34 +45,45 @@ impl PartitionLog {
     /// trusted, if any. No checksum covers those two fields, so one flipped bit there can make a log look more complete
     /// than an intact replica. No valid record has an epoch above `leader_epoch`.
     pub fn first_implausible_offset(&self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
+        let (damaged_from, last_batch_epoch) = match self.inspect_last_batch()? {
+            LastBatch::Plausible { epoch } => (None, epoch.min(leader_epoch)),
+            LastBatch::Damaged { offset } => (Some(offset), leader_epoch),
+            LastBatch::Absent => return Ok(None),
+        };
+        let last_epoch = self.last_epoch();
+        let has_implausible_epoch = last_epoch > last_batch_epoch && last_epoch >= 0;
+        let epoch_start = self.end_offset_for_epoch(last_epoch - 1).filter(|_| has_implausible_epoch);
+        Ok(epoch_start.map(|(_, start)| start).into_iter().chain(damaged_from).min())
+    }
+
+    fn inspect_last_batch(&self) -> Result<LastBatch, StorageError> {
         if let Some(damage) = self.damage().pop().filter(|damage| damage.offsets.end >= self.log_end_offset()) {
-            return Ok(Some(damage.offsets.start));
+            return Ok(LastBatch::Damaged { offset: damage.offsets.start });
         }
         let (disk, segments) = (&*self.shared.disk, self.segments());
-        let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(None) };
+        let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(LastBatch::Absent) };
         let file = segment.file(disk)?;
-        // This closure returns the end offset of the second-to-last batch, and the base offset and epoch of the last
-        // batch.
-        let read_last = |from_offset: i64| {
-            let (mut previous_end, mut last) = (segment.base_offset(), None);
+        let mut from_offset = self.log_end_offset() - 1;
+        let mut last = LastBatch::Absent;
+        // The first scan may start at the last batch, and so miss its predecessor.
+        for _ in 0..2 {
+            let mut end_offset = segment.base_offset();
             let range = segment.position_before(disk, from_offset)?..segment.size();
             let scan_end = scan(&*file, segment.path(), range, false, |batch, _| {
-                last = Some((previous_end, batch.base_offset(), batch.partition_leader_epoch()));
-                previous_end = batch.next_offset();
+                last = match batch.base_offset() > end_offset && !self.expects_gaps() {
+                    true => LastBatch::Damaged { offset: end_offset },
+                    false => LastBatch::Plausible { epoch: batch.partition_leader_epoch() },
+                };
+                from_offset = batch.base_offset().saturating_sub(1);
+                end_offset = batch.next_offset();
                 Ok(())
             })?;
-            Ok::<_, StorageError>(last.filter(|_| scan_end.invalid.is_none()))
-        };
-        let Some((_, base_offset, _)) = read_last(self.log_end_offset() - 1)? else { return Ok(None) };
-        // Scan again from an earlier offset: the first scan may have started at the last batch and missed its
-        // predecessor.
-        let Some((previous_end, _, epoch)) = read_last(base_offset - 1)? else { return Ok(None) };
-        if base_offset > previous_end && !self.expects_gaps() {
-            return Ok(Some(previous_end));
+            if scan_end.invalid.is_some() {
+                last = LastBatch::Damaged { offset: end_offset };
+                from_offset = segment.base_offset();
+            }
         }
-        let last_epoch = self.last_epoch();
-        let has_implausible_epoch = last_epoch > epoch.min(leader_epoch) && last_epoch >= 0;
-        Ok(self.end_offset_for_epoch(last_epoch - 1).filter(|_| has_implausible_epoch).map(|(_, start)| start))
+        Ok(last)
     }
 
     fn compare_files(&self) -> Result<(), StorageError> {

@@ -150,6 +150,8 @@ pub struct PartitionLog {
     flush_lock: Mutex<()>,
     tail: Arc<CachedTail>,
     poisoned: AtomicBool,
+    /// Whether it was poisoned only for lack of space, so that opening it again recovers it.
+    ran_out_of_space: AtomicBool,
     closed: AtomicBool,
     /// Whether the log was closed cleanly, with all files complete.
     closed_cleanly: AtomicBool,
@@ -221,6 +223,7 @@ impl PartitionLog {
             flush_lock: Mutex::new(()),
             tail: Arc::default(),
             poisoned: AtomicBool::new(false),
+            ran_out_of_space: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             closed_cleanly: AtomicBool::new(false),
             deleted: AtomicBool::new(false),
@@ -345,6 +348,12 @@ impl PartitionLog {
     /// Rejects further writes, because the files no longer match the in-memory state. A restart recovers the log.
     pub(crate) fn poison(&self) {
         self.poisoned.store(true, Ordering::Release);
+    }
+
+    /// Poisons the log, because `error` has interrupted a change of its files.
+    fn poison_after(&self, error: &StorageError) {
+        self.poison();
+        self.ran_out_of_space.store(error.is_disk_full(), Ordering::Release);
     }
 
     /// Evicts cached batches that end before `offset`, so that reads of them go to the files.

@@ -53,7 +53,7 @@ impl PartitionLog {
         let _flushing = lock(&self.flush_lock);
         let _suspended = self.suspend_journaling()?;
         self.cap_metadata_at(plan.end_offset, retained)?;
-        self.apply_truncation(&mut writer, retained, removed, &plan).inspect_err(|_| self.poison())
+        self.apply_truncation(&mut writer, retained, removed, &plan).inspect_err(|error| self.poison_after(error))
     }
 
     /// Removes all records and restarts the log at `offset`. Blocks on disk I/O.
@@ -165,7 +165,7 @@ impl PartitionLog {
             }
             self.shared.checkpoints.set_cleaned_offset(disk, &self.partition, 0)
         });
-        dropped.inspect_err(|_| self.poison())?;
+        dropped.inspect_err(|error| self.poison_after(error))?;
         self.flushed_offset.store(start, Ordering::Release);
         self.flushed_bytes.store(self.appended_bytes(), Ordering::Release);
         Ok(())

@@ -182,6 +182,26 @@ fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
 }
 
 #[test]
+fn an_unreadable_last_batch_is_implausible_and_does_not_hide_a_wrong_epoch() {
+    for (batch_with_wrong_epoch, expected) in [(Some(3), 6), (None, 14)] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let (dir, log) = open_first_partition(&disk, path.path(), config());
+        for _ in 0..8 {
+            append(&log, plain_batch(2, 0, b"v")).unwrap();
+        }
+        log.flush().unwrap();
+        drop((dir, log));
+        let segment = files(path.path(), ".log").remove(0);
+        let batch_bytes = first_batch_bytes(&segment) as usize;
+        batch_with_wrong_epoch.into_iter().for_each(|batch| flip_bit(&segment, batch * batch_bytes + 15, 6));
+        let (_dir, log) = open_first_partition(&disk, path.path(), config());
+        // The length of the last batch.
+        flip_bit(&segment, 7 * batch_bytes + 9, 4);
+        assert_eq!(log.first_implausible_offset(5).unwrap(), Some(expected));
+    }
+}
+
+#[test]
 fn intact_batches_are_salvaged_from_a_damaged_copy() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     populate_log(&disk, path.path());

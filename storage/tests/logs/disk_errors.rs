@@ -340,6 +340,24 @@ fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
 }
 
 #[test]
+fn reset_that_a_full_disk_interrupts_asks_for_the_log_to_be_opened_again() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
+    log.append_as_follower(plain_batch(1, 0, b"v"), 0, 0).unwrap();
+    log.flush().unwrap();
+    disk.inject(Fault { times: u64::MAX, ..one_time_fault(Operation::Write, ".tmp", ErrorKind::StorageFull) });
+    log.reset_to(65).unwrap_err();
+    assert!(log.check_files().unwrap_err().is_disk_full());
+
+    disk.clear_faults();
+    dir.release_log(&log);
+    dir.trim_to_intact(&partition(0)).unwrap();
+    let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+    log.reset_to(65).unwrap();
+    log.check_files().unwrap();
+}
+
+#[test]
 fn segment_whose_deletion_from_a_full_disk_was_interrupted_is_indexed_again() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), small_segments());

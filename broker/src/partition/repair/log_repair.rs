@@ -248,7 +248,7 @@ impl Partitions {
     }
 
     /// Checks the next `FILE_CHECKS_MAX` open logs, continuing from the previous call, and takes offline any whose
-    /// files were removed or truncated. Also follows up damage that no request failed on. Blocks on the disk.
+    /// files were removed, truncated or left half changed by a full disk. Also follows up damage that no request failed on. Blocks on the disk.
     pub(in crate::partition) fn check_files(&self, dir: &LocalDir) {
         let all = self.all_in(dir);
         let first = {
@@ -259,7 +259,9 @@ impl Partitions {
         };
         for partition in all.iter().skip(first).take(FILE_CHECKS_MAX) {
             partition.follow_up_findings();
-            let Err(error @ StorageError::Corrupt { .. }) = partition.log().check_files() else { continue };
+            let needs_reopening =
+                |error: &StorageError| matches!(error, StorageError::Corrupt { .. }) || error.is_disk_full();
+            let Some(error) = partition.log().check_files().err().filter(needs_reopening) else { continue };
             // If the whole directory is gone, its replicas must not be repaired in its place.
             if self.dir_set.tracks_replicas() && !dir.probe() {
                 return;

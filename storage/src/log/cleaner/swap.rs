@@ -59,7 +59,7 @@ impl PartitionLog {
         }
         // Until the swap completes, the files and the in-memory segment list disagree. If it fails midway, poison the
         // log, so that it rejects writes until a restart.
-        self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
+        self.swap_files(old, &mut new).inspect_err(|error| self.poison_after(error))?;
         let mut replaced = segments[..at].to_vec();
         replaced.push(Arc::new(new));
         replaced.extend_from_slice(&segments[at + old.len()..]);
