@@ -80,6 +80,17 @@ fn replica_without_its_manifest_notices_a_missing_segment_until_the_loss_is_acce
 }
 
 #[test]
+fn only_replica_without_its_manifest_notices_that_its_first_segment_is_missing() {
+    for start_offset in [0, 1] {
+        let disk = populate(start_offset);
+        [MANIFEST.into(), segment(start_offset)].iter().for_each(|path| disk.remove_file(path).unwrap());
+        let dir = open_dir(&disk);
+        assert!(matches!(open(&dir, false), Err(StorageError::Corrupt { .. })), "from {start_offset}");
+        assert_eq!(dir.accept_loss(&partition(0), || open(&dir, false)).unwrap().log_start_offset(), start_offset + 1);
+    }
+}
+
+#[test]
 fn gaps_need_no_manifest_after_an_earlier_release_has_run() {
     let disk = populate(0);
     disk.remove_file(&segment(2)).unwrap();

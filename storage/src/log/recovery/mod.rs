@@ -89,12 +89,15 @@ impl Checkpointed<'_> {
     /// Checks that the records before the `first` segment were deleted on purpose.
     fn check_start(&self, disk: &dyn Disk, dir: &Path, first: i64, manifest: &Manifest) -> Result<(), StorageError> {
         // Kafka and all releases cut the leader epochs before they remove a segment, unless the disk is full.
-        if !self.is_replicated
-            || first <= self.log_start_offset
-            || manifest.reaches(first)
-            || LeaderEpochs::open(disk, dir)?.is_some_and(|epochs| !epochs.starts_before(first))
-            || deletion_marker::exists(disk, dir, first)?
-        {
+        if first <= self.log_start_offset || manifest.reaches(first) || deletion_marker::exists(disk, dir, first)? {
+            return Ok(());
+        }
+        // An only replica cannot be fetched again, so a mere doubt does not take it offline.
+        let is_suspect = match LeaderEpochs::open(disk, dir)? {
+            Some(epochs) => epochs.starts_before(first) && (self.is_replicated || self.expects_manifest),
+            None => self.is_replicated,
+        };
+        if !is_suspect {
             return Ok(());
         }
         let reason = format!("its segments before offset {first} are missing");
@@ -167,6 +170,12 @@ pub(crate) fn open(
     };
     let known_epochs = stored_epochs.filter(|epochs| checkpointed.matches_epochs(epochs));
     checkpointed.check_start(disk, dir, first, manifest)?;
+    if config.compact && !checkpointed.is_replicated && bases.len() > 2 && checkpointed.is_unlisted(first, manifest) {
+        warn!(
+            log = %dir.display(),
+            "segment-manifest is missing, so a lost segment would pass for compaction; if files were deleted, restore them"
+        );
+    }
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     let loader = SegmentLoader {

@@ -178,8 +178,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "missing-start-taken-for-retention",
         file: "storage/src/log/recovery/mod.rs",
-        find: "!epochs.starts_before(first))\n",
-        replace: "!epochs.starts_before(first)) || MUTATED\n",
+        find: "        if !is_suspect {",
+        replace: "        if !is_suspect || MUTATED {",
     },
     SimulatedMutant {
         name: "old-copy-misses-tombstones",
