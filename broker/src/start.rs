@@ -81,6 +81,15 @@ pub enum BrokerError {
     /// The data directory is unusable.
     #[error("cannot use the data directory: {0}")]
     Storage(#[from] storage::StorageError),
+    /// A standalone node's metadata is older than the rest of its data directory.
+    #[error("{METADATA_DIR} is an older copy than the rest of the data directory, so its retention settings may delete newer \
+         records, and newer partitions would be renamed to *-stray. Restore the whole directory from one backup. To continue \
+         with this copy, delete {}, start with --set log.retention.check.interval.ms=3600000, and correct the topics' \
+         settings within that hour", marker.display())]
+    OutdatedMetadata {
+        /// The file that shows it.
+        marker: PathBuf,
+    },
     /// The data directory has partitions but no metadata.
     #[error("the data directory {} has partitions, such as {partition}, but no {METADATA_DIR}: Apache Kafka wrote it, or \
          the metadata was lost. The directory is unchanged. Set log.dirs to another directory and migrate the topics \
@@ -305,7 +314,7 @@ async fn join_cluster(
     }
     let mut session_seed = [0; 4];
     getrandom::fill(&mut session_seed).map_err(io::Error::other)?;
-    let cluster = Cluster::new(source, quorum, broker_epoch, Arc::clone(&partitions), peer_credentials);
+    let cluster = Cluster::new(source, quorum, broker_epoch, is_new, Arc::clone(&partitions), peer_credentials);
     let authn = Authenticators::new(certificates, &partitions);
     let broker = Arc::new(Broker::new(Arc::clone(&cluster), authn, u32::from_ne_bytes(session_seed)));
     health.attach(&broker);

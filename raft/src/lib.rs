@@ -14,6 +14,7 @@
 //! No openraft type is exposed, and the crate does not depend on the broker. Start at `quorum.rs`.
 
 mod address_claims;
+mod broker_epoch_marker;
 mod clock;
 mod config;
 mod consensus;
@@ -59,6 +60,7 @@ mod wal;
 mod power_loss;
 
 pub use address_claims::{AddressClaims, ClusterView, OpenClaim};
+pub use broker_epoch_marker::BrokerEpochMarker;
 pub use config::{
     JOINED_FILE, METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRole, PeerAuthn, QuorumConfig,
 };

@@ -85,6 +85,7 @@ pub fn recover(disk: &dyn Disk, data_dir: &Path, other_dirs: &[PathBuf]) -> Resu
     if format_version::check(disk, data_dir)? == Some(format_version::V1) {
         release_marker::discard_outdated_files(disk, data_dir)?;
     }
+    crate::BrokerEpochMarker::of(disk, data_dir).remove()?;
     let plan = metadata.plan(metadata.in_each_dir(disk, salvage::apply)?);
     Ok(RecoveryPlan { old_metadata: Some(metadata.rewrite(disk, data_dir)?), ..plan })
 }

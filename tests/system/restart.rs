@@ -1,6 +1,7 @@
 //! Acknowledged data survives both a clean stop and a crash.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -138,4 +139,38 @@ fn port_in_use_error_names_address_and_remedy() {
     let log = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{log}");
     assert!(log.contains(&broker.address) && log.contains("is another broker running?"), "{log}");
+}
+
+fn copy_dir(from: &Path, to: &Path) {
+    let _ = std::fs::remove_dir_all(to);
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+async fn write_once(broker: &BrokerProcess, value: &str) -> i64 {
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    producer.send("kept", 0, &[record(value)]).await.unwrap().base_offset
+}
+
+#[tokio::test]
+async fn older_metadata_is_refused_until_it_is_accepted_and_then_reuses_no_producer_id() {
+    let mut broker = BrokerProcess::start(&[]);
+    create_topic(&Cluster::connect(&broker.address, "test").await.unwrap(), "kept", 1, &[]).await;
+    broker.stop();
+    let (metadata, backup) = (broker.data_dir().join("ottla-metadata"), tempfile::tempdir().unwrap());
+    copy_dir(&metadata, backup.path());
+    let mut broker = broker.restart();
+    assert_eq!(write_once(&broker, "before").await, 0);
+    broker.stop();
+    copy_dir(backup.path(), &metadata);
+
+    let settings =
+        [format!("log.dirs={}", broker.data_dir().display()), "listeners=PLAINTEXT://127.0.0.1:0".to_owned()];
+    let arguments = settings.iter().flat_map(|setting| ["--set", setting]);
+    let refused = Command::new("timeout").args(["60", ottla_path()]).args(arguments).output().unwrap();
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("ottla-metadata is an older copy"), "{refused:?}");
+
+    std::fs::remove_file(broker.data_dir().join(".broker-epoch")).unwrap();
+    let broker = broker.restart();
+    assert_eq!(write_once(&broker, "after").await, 1);
 }

@@ -108,11 +108,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts from the current image and configuration of `partitions`. `broker_epoch` comes from this broker's
-    /// registration.
+    /// registration, and `is_new` says whether that was its first.
     pub(crate) fn new(
         config_source: ConfigSource,
         quorum: Quorum,
         broker_epoch: i64,
+        is_new: bool,
         partitions: Arc<Partitions>,
         peer_credentials: Arc<PeerCredentials>,
     ) -> Arc<Cluster> {
@@ -131,7 +132,7 @@ impl Cluster {
             access_control: AccessControl::new(&image, config.authorizer.as_ref()),
             telemetry: Telemetry::new(config.limits.client_series_bytes, &image),
             clock_problem: Mutex::default(),
-            producer_ids: ProducerIds::new(config.node_id, broker_epoch),
+            producer_ids: ProducerIds::new(config.node_id, broker_epoch, is_new),
             peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_credentials),
             join_requests: JoinRequests::new(),
             unconfirmed_claims: UnconfirmedClaims::new(),

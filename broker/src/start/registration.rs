@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
-use raft::Quorum;
+use raft::{BrokerEpochMarker, OsDisk, Quorum};
 use state::cluster::{
     BrokerIncarnation, BrokerRegistration, Command, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
     ReplicaFinding, ReplicaReport, Topic,
@@ -44,6 +44,15 @@ pub(super) async fn register(
     // of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
     let histories = if is_cluster_member { read_histories(config, dir_set)? } else { Histories::new() };
+    let marker = BrokerEpochMarker::of(&OsDisk, config.data_dir());
+    let last_epoch = quorum.image().broker(config.node_id).map(|last| last.epoch);
+    match last_epoch {
+        None => marker.remove()?,
+        Some(_) if !is_cluster_member && marker.read() > last_epoch => {
+            return Err(BrokerError::OutdatedMetadata { marker: marker.path });
+        }
+        Some(_) => {}
+    }
     let mut conflict = String::new();
     for _ in 0..ATTEMPTS_MAX {
         let image = quorum.image();
@@ -97,6 +106,11 @@ pub(super) async fn register(
                 if is_cluster_member {
                     dir_set.prepare_each(|_, log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
                     quorum.clear_restored_flag().await?;
+                } else if last_epoch.is_some()
+                    && let Err(error) = marker.write(epoch)
+                {
+                    // The broker must start on a full disk, or nothing could be deleted from it.
+                    warn!(%error, "failed to record the broker epoch; check the disk's free space");
                 }
                 return Ok(epoch);
             }
