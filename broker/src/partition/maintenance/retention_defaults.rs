@@ -50,10 +50,13 @@ impl KnownDefaults {
         broker_ids.iter().filter_map(|id| self.others.get(id).copied().or_else(assumed)).collect()
     }
 
-    /// What a majority of this broker and the others would apply.
+    /// What a majority of this broker and the others would apply. Unless all known ones agree, an unknown one keeps everything:
+    /// assuming more would let one other broker outvote this one.
     fn of_majority(&self, broker_ids: &[i32]) -> RetentionDefaults {
-        let mut all = self.of_replicas(broker_ids, || false);
-        all.push(self.own);
+        let is_unanimous = !self.others.is_empty() && self.others.values().all(|other| *other == self.own);
+        let assumed = if is_unanimous { self.own } else { RetentionDefaults::default() };
+        let others = broker_ids.iter().map(|id| self.others.get(id).copied().unwrap_or(assumed));
+        let all: Vec<_> = others.chain([self.own]).collect();
         let compacts = all.iter().filter(|defaults| defaults.compacts).count() * 2 > all.len();
         // Without a majority for compaction, the limits of a broker that compacts may never have applied.
         let limit = |of: fn(&RetentionDefaults) -> Option<u64>| {
@@ -162,6 +165,8 @@ mod tests {
         assert_eq!(majority(usual, &[wrong, usual]), usual);
         assert_eq!(majority(usual, &[wrong, wrong]), wrong);
         assert_eq!(majority(wrong, &[]), RetentionDefaults::default());
+        assert_eq!(majority(usual, &[wrong]), RetentionDefaults::default(), "the third broker is down");
+        assert_eq!(majority(usual, &[usual]), usual);
     }
 
     #[test]
