@@ -74,7 +74,7 @@ impl Archive {
             rows.iter().flat_map(|row| &row.tail).find(|extent| !extent.fits(inventory.size_bytes(&extent.block.key)));
         damage.shared = lost_tail.map(|extent| format!("object {} is missing or has the wrong size", extent.block.key));
         for row in rows {
-            if !self.has_slices(row, &inventory, &mut damage.missing_keys).await? {
+            if !self.with_empty_cache().has_slices(row, &inventory, &mut damage.missing_keys).await? {
                 damage.partitions.push((row.partition, row.backup.revision));
             }
         }

@@ -62,6 +62,12 @@ impl Archive {
         self.source.clone().map(|bucket| Archive { bucket, source: None, ..self.clone() })
     }
 
+    /// Returns a handle for checking what the bucket holds. A manifest that was cached earlier would hide its own loss.
+    #[must_use]
+    pub fn with_empty_cache(&self) -> Archive {
+        Archive { manifests: Arc::default(), ..self.clone() }
+    }
+
     /// Returns a handle for reading many partitions in order, which uses `memory_bytes` to save requests.
     #[must_use]
     pub fn reading_ahead(&self, memory_bytes: usize) -> Archive {

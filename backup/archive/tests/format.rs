@@ -232,6 +232,25 @@ async fn a_lost_or_resized_object_is_noticed_and_costs_only_its_own_records() {
 }
 
 #[tokio::test]
+async fn an_audit_notices_a_lost_manifest_that_is_still_cached() {
+    let mut writer = Writer { archive: Archive::new(Bucket::in_memory(), KeyRing::default(), 8), ..Writer::new() };
+    writer.append(12).await;
+    // As after a repair, only a separate manifest leads to the records.
+    let (generation, partition) = (&writer.generation, writer.partition);
+    let key = SliceKey { generation, partition, revision: 1, offsets: 12..12, point_number: 0, random: Uuid::ZERO };
+    let mut object = writer.archive.writer(key.to_string());
+    let stored = object.push_document(&Document::new(&writer.manifest));
+    writer.archive.put(object).await.unwrap();
+    writer.backup.manifest = Some(stored.clone());
+    let point = writer.take_point().await;
+    writer.archive.manifest(&stored).await.unwrap();
+    assert_eq!(writer.archive.audit(&point).await.unwrap().partitions, []);
+
+    writer.archive.bucket().delete(vec![stored.key]).await.unwrap();
+    assert_eq!(writer.archive.audit(&point).await.unwrap().partitions, [(partition, 0)]);
+}
+
+#[tokio::test]
 async fn a_clock_that_was_ahead_neither_deletes_the_history_nor_stops_expiry() {
     let mut writer = Writer::new();
     for _ in 0..160 {

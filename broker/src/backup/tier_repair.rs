@@ -113,7 +113,7 @@ async fn find_damage(
     check: TierCheck,
     tier: &PartitionBackup,
 ) -> Result<Option<Extent>, BackupError> {
-    let (archive, log) = (&uploader.remote.archive, partition.log());
+    let (archive, log) = (&uploader.remote.archive.with_empty_cache(), partition.log());
     let offsets = check.next_offset.max(log.log_start_offset())..tier.end_offset.min(log.log_end_offset());
     if !offsets.is_empty() {
         // With a wrong bucket or key, every object would look lost.
