@@ -24,15 +24,22 @@ pub(super) async fn strike(world: &World, cuts_power: bool) {
         let settle = async { while check_health(world).await.is_err() && world.pause(2_000).await {} };
         let _ = timeout(SETTLING_TIMEOUT, settle).await;
     }
+    let intact: Vec<_> = world.nodes().into_iter().filter(|node| node.id != world.victim.get()).collect();
+    let lagging = world.pick(&intact).filter(|_| !world.one_in(4));
+    let crash_early = || {
+        lagging.as_ref().map(|node| {
+            eprintln!("FAULT node {} crashes before all others", node.id);
+            node.crash(cuts_power && world.one_in(3))
+        })
+    };
+    // The lagging node may have less than an old copy of the victim's files, or more.
+    let early_hold = if world.one_in(2) { crash_early() } else { None };
     let kind = world.pick(&if world.one_in(2) { Damage::ALL.to_vec() } else { world.plan.damages() });
     let damage = match (kind, world.node(world.victim.get())) {
         (Some(kind), Some(victim)) if !world.one_in(5) => Some((Pending::prepare(world, &victim, kind).await, victim)),
         _ => None,
     };
-    let intact: Vec<_> = world.nodes().into_iter().filter(|node| node.id != world.victim.get()).collect();
-    let lagging = world.pick(&intact).filter(|_| !world.one_in(4));
-    lagging.iter().for_each(|node| eprintln!("FAULT node {} crashes before all others", node.id));
-    let early_hold = lagging.as_ref().map(|node| node.crash(cuts_power && world.one_in(3)));
+    let early_hold = early_hold.or_else(crash_early);
     make_last_changes(world).await;
 
     eprintln!("FAULT all nodes {}", if cuts_power { "lose power" } else { "are killed" });

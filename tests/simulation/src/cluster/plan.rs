@@ -132,9 +132,11 @@ impl Plan {
             ),
             TIERED => {
                 let local_ms = if self.evicts_early { 5_000 } else { -2 };
+                // A wrong default would evict records, after which an object may be their last copy.
+                let size = if self.faults.contains(&Fault::LostObject) { "-c retention.bytes=-1" } else { "" };
                 format!(
                     "-c remote.storage.enable=true -c local.retention.ms={local_ms} -c segment.ms=4000 \
-                     -c cleanup.policy=delete -c retention.ms=-1"
+                     -c cleanup.policy=delete -c retention.ms=-1 {size}"
                 )
             }
             _ => "-c retention.ms=-1".to_owned(),
@@ -155,6 +157,23 @@ fn pick<T: Copy>(random: &mut Rng, all: &[T]) -> T {
 }
 
 fn draw_faults(random: &mut Rng) -> Vec<Fault> {
+    let mut faults = if random.u8(..5) == 0 { draw_faults_without_restarts(random) } else { draw_any_faults(random) };
+    // A full disk evicts tiered records, after which an object is their last copy.
+    if faults.contains(&Fault::LostObject) {
+        faults.retain(|fault| *fault != Fault::FullDisk);
+    }
+    faults
+}
+
+/// A broker checks much when it starts, and so sets right what it got wrong while it ran.
+fn draw_faults_without_restarts(random: &mut Rng) -> Vec<Fault> {
+    use Fault::{BucketOutage, CutLink, FullDisk, HungDisk, Idle, Isolation, LostObject, Pause, SlowDisk, SlowLink};
+    let mut faults = random.choose_multiple([CutLink, SlowLink, SlowDisk, HungDisk, FullDisk, BucketOutage, Idle], 2);
+    faults.extend(random.choose_multiple([Pause, Isolation, LostObject], 2));
+    faults
+}
+
+fn draw_any_faults(random: &mut Rng) -> Vec<Fault> {
     // The fewer kinds there are, the more often each pair meets.
     let count = pick(random, &[1, 2, 3, 5, 12]);
     let mut faults = random.choose_multiple(Fault::ALL.iter().copied(), count);
@@ -165,10 +184,6 @@ fn draw_faults(random: &mut Rng) -> Vec<Fault> {
     // Most others begin with a node that is misled, or a lost object.
     faults.extend([Fault::WrongDefault, Fault::ClockJump, Fault::LostObject].get(random.usize(..8)));
     faults.extend(some_of(random, &[Fault::KillAll, Fault::Blackout]));
-    // A full disk evicts tiered records, after which an object is their last copy.
-    if faults.contains(&Fault::LostObject) {
-        faults.retain(|fault| *fault != Fault::FullDisk);
-    }
     faults
 }
 
@@ -184,6 +199,7 @@ fn draw_settings(random: &mut Rng, expires_points: bool) -> Vec<String> {
         format!("log.roll.ms={}", pick(&[3_000, 15_000, 600_000])),
         format!("log.index.interval.bytes={}", pick(&[256, 4_096])),
         format!("leader.imbalance.check.interval.seconds={}", pick(&[10, 300])),
+        format!("replica.lag.time.max.ms={}", pick(&[3_000, 10_000])),
         format!("ottla.backup.interval.ms={}", pick(&[5_000, 30_000])),
         format!("ottla.backup.retention.ms={}", if expires_points { 30_000 } else { 3_600_000 }),
         format!("offsets.topic.num.partitions={}", pick(&[1, 3])),
