@@ -27,6 +27,8 @@ mod backup;
 mod cert;
 mod clock;
 mod cluster;
+#[cfg(test)]
+mod command_reference;
 mod config;
 mod connection_settings;
 mod connector;

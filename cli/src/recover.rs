@@ -132,7 +132,7 @@ impl RecoveryReport {
                 "\nNode {node_id} is now the only voter{fenced}. The old metadata log is in {}.\nStart this node. Start other \
                  nodes with empty data directories; until they are in sync, each partition has one replica.\nIf a \
                  partition above may have lost records, other nodes may have the only copies: keep their files, as \
-                 docs/runbook.md describes.",
+                 docs/troubleshooting.md describes.",
                 path.display()
             ),
         };

@@ -1,4 +1,4 @@
-//! The procedures of docs/runbook.md that concern the metadata quorum, carried out with the commands that the page gives.
+//! The procedures of docs/troubleshooting.md that concern the metadata quorum, carried out with the commands that the page gives.
 
 use std::fs;
 use std::path::{Path, PathBuf};

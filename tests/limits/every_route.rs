@@ -1,5 +1,5 @@
 //! Calls every route of the console and the Schema Registry, with long names, queries and bodies, on a broker that has
-//! thousands of partitions and committed offsets. The console's routes are read from `docs/console.md`, so a new route
+//! thousands of partitions and committed offsets. The console's routes are read from `docs/http-api.md`, so a new route
 //! is covered without a change here.
 
 use protocol::ErrorCode;
@@ -10,7 +10,7 @@ use test_support::http_routes;
 
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel, new_topic};
 
-/// Routes for which `docs/console.md` gives only the HTTP method, so they cannot be extracted from it.
+/// Routes for which `docs/http-api.md` gives only the HTTP method, so they cannot be extracted from it.
 const EXTRA_ROUTES: [&str; 4] =
     ["http POST /api/acls:", "http DELETE /api/acls:", "http PUT /api/quotas:", "http DELETE /api/users/*:"];
 const BODY_BYTES: usize = 900_000;

@@ -56,7 +56,7 @@ pub(super) fn read_failure(partition: &Partition, offset: i64, error: &ReadError
         ReadError::OutOfRange { .. } | ReadError::Closed => BackupError::Interrupted(format!("{partition}: {error}")),
         ReadError::Storage(_) => {
             partition.on_read_error(offset, error);
-            BackupError::Unreadable(format!("cannot read {partition}: {error}; see docs/repair.md"))
+            BackupError::Unreadable(format!("cannot read {partition}: {error}; see docs/troubleshooting.md"))
         }
     }
 }

@@ -3,8 +3,8 @@
 use crate::broker_process::BrokerProcess;
 use crate::http_client::{HttpResponse, send};
 
-/// The console's manual. It is read at run time, so that editing it does not rebuild every test.
-const MANUAL_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/console.md");
+/// The list of routes in the manual. It is read at run time, so that editing it does not rebuild every test.
+const MANUAL_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/http-api.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 /// The Schema Registry's routes. `*` stands for any name, which need not exist.
 const REGISTRY_ROUTES: [&str; 40] = [

@@ -1,5 +1,5 @@
 //! Checks repository conventions: dependencies between crates and broker modules, features, deletions, file length and names, forbidden
-//! words, the tests named in `tests/INVARIANTS.md`, and Markdown links.
+//! words, the tests named in `tests/INVARIANTS.md`, Markdown links, and the manual's size.
 //!
 //! Untracked files are checked too unless they are ignored, so that violations show up before the commit.
 
@@ -9,6 +9,7 @@ mod imports;
 mod invariants;
 mod layers;
 mod links;
+mod manual;
 mod rust_source;
 
 use crate::paths;
@@ -58,6 +59,7 @@ pub(crate) fn run() -> Result<(), String> {
         }
     }
     violations.extend(links::check(&root, &files));
+    violations.extend(manual::check(&root, &files));
     check_handlers(&root, &mut violations)?;
     violations.extend(invariants::check(&root)?);
     if violations.is_empty() {

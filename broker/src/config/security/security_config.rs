@@ -16,7 +16,9 @@ use crate::config::values::listeners::Listener;
 
 const SHARED_CA_REQUIRED: &str = "\
     the nodes of a cluster need certificates signed by the same CA: create one certificate for all nodes with \
-    `ottla cert server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each";
+    `ottla cert server NAME…`, and set ssl.keystore.location and ssl.truststore.location on each; if clients already trust \
+    a CA that a broker has generated, first copy its certificates/ca.pem to certs/ca.crt, and its ca.key to certs \
+    (docs/security.md)";
 
 /// The security settings that are not specific to one listener.
 #[derive(Clone, Debug, Default)]

@@ -1,4 +1,4 @@
-//! The `/api/` routes behind the web console, documented in `docs/console.md`.
+//! The `/api/` routes behind the web console, documented in `docs/http-api.md`.
 //!
 //! Every route sends ordinary Kafka requests on behalf of the console user (`kafka_client.rs`), so the user has the same
 //! permissions as with any other client. The console does no background work.
@@ -233,7 +233,7 @@ async fn route(
         (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me" | "reassignments"] | ["brokers", _, "settings"]) => {
             Err(wrong_method())
         }
-        _ => Err(ApiError::new(404, "NOT_FOUND", "no such route; see docs/console.md for the list of routes")),
+        _ => Err(ApiError::new(404, "NOT_FOUND", "no such route; see docs/http-api.md for the list of routes")),
     }
 }
 

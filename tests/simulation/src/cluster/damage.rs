@@ -78,7 +78,7 @@ impl Pending {
         let Pending { damage, mut targets, copy } = self;
         let is_replaced = matches!(damage, Damage::OldFile | Damage::OldCopy);
         let _hold = interrupt(world, node, !is_replaced && damage != Damage::EmptyDisk).await;
-        // Only a checkpoint shows that whole batches are missing, and a crash may come before it (docs/repair.md).
+        // Only a checkpoint shows that whole batches are missing, and a crash may come before it (ARCHITECTURE.md).
         let has_records = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "log") || path.is_dir();
         if damage == Damage::OldFile
             && node.process().exit() != Some(Exit::Code(0))

@@ -15,7 +15,7 @@ use crate::cluster::world::{World, ensure};
 
 /// The last version that names topics.
 pub(super) const FETCH_VERSION: i16 = 12;
-/// In so large a response, the broker trusts the page cache with what it has just written (docs/durability.md).
+/// In so large a response, the broker trusts the page cache with what it has just written (ARCHITECTURE.md).
 const ZERO_COPY_MIN_BYTES: usize = 32 << 10;
 const BATCH_BYTES_MAX: usize = 1 << 24;
 /// Bounds a read of a whole log, in which a fetch returns nothing while it waits for tiered storage or a transaction.
