@@ -239,6 +239,20 @@ fn a_moved_last_batch_is_still_damage_after_another_restart() {
 }
 
 #[test]
+fn recovery_does_not_adopt_the_wrong_epoch_of_a_flushed_batch() {
+    let Fixture { dir, log, batch_bytes, path } = Fixture::new(10, false);
+    drop((log, dir));
+    let last = files(path.path(), ".log").pop().unwrap();
+    flip_bit(&last, (BATCHES_PER_SEGMENT - 1) * batch_bytes + 15, 1);
+    // Without a restart point, the whole segment is scanned.
+    files(path.path(), ".snapshot").iter().for_each(|snapshot| fs::remove_file(snapshot).unwrap());
+    let dir = open_dir(&FaultyDisk::default(), path.path());
+    let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+    assert_eq!(log.last_epoch(), 5);
+    assert_eq!(scrub(&log).iter().map(|damage| damage.offsets.start).collect::<Vec<_>>(), [22]);
+}
+
+#[test]
 fn a_damaged_copy_yields_no_batch_with_a_wrong_base_offset() {
     for (batch, bit) in (0..BATCHES).flat_map(|batch| (0..7).map(move |bit| (batch, bit))) {
         let fixture = Fixture::new(10, false);

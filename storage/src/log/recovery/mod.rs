@@ -178,6 +178,8 @@ pub(crate) fn open(
     }
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
+    // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
+    let are_epochs_confirmed = epochs_known && checkpointed.is_replicated && checkpointed.epochs_checksum.is_some();
     let loader = SegmentLoader {
         disk,
         dir,
@@ -189,6 +191,7 @@ pub(crate) fn open(
         forbids_gap: false,
         recovery_point,
         epochs_known,
+        confirmed_epochs_end: if are_epochs_confirmed { recovery_point } else { 0 },
         has_rebooted,
         before_truncation,
     };

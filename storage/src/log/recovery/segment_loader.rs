@@ -33,6 +33,8 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
     pub(crate) epochs_known: bool,
+    /// The offset below which that file outranks a batch's own epoch, which no checksum covers.
+    pub(crate) confirmed_epochs_end: i64,
     pub(crate) has_rebooted: bool,
     pub(crate) before_truncation: &'a dyn Fn(),
 }
@@ -279,6 +281,7 @@ impl SegmentLoader<'_> {
                 rewriter.push(&file, batch, position);
             }
             match self.next_base {
+                _ if end <= self.confirmed_epochs_end => false,
                 Some(_) => epochs.assign_if_newer(batch.partition_leader_epoch(), batch.base_offset()),
                 None => epochs.assign_after_gap(previous_end, batch.partition_leader_epoch(), batch.base_offset()),
             };
