@@ -91,6 +91,9 @@ async fn check_member(node: &Node, handles: &RaftHandles, member: &Member, has_d
     }
     if has_exited {
         elect_if_leader_exited(node, handles, member).await;
+    } else {
+        // While DNS is outdated, a probe reaches another node, which probes in turn when that connection closes.
+        tokio::time::sleep(PROBE_TIMEOUT).await;
     }
 }
 
