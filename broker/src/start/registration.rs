@@ -44,15 +44,7 @@ pub(super) async fn register(
     // of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
     let histories = if is_cluster_member { read_histories(config, dir_set)? } else { Histories::new() };
-    let marker = BrokerEpochMarker::of(&OsDisk, config.data_dir());
-    let last_epoch = quorum.image().broker(config.node_id).map(|last| last.epoch);
-    match last_epoch {
-        None => marker.remove()?,
-        Some(_) if !is_cluster_member && marker.read() > last_epoch => {
-            return Err(BrokerError::OutdatedMetadata { marker: marker.path });
-        }
-        Some(_) => {}
-    }
+    let marker = check_epoch_marker(quorum, config)?;
     let mut conflict = String::new();
     for _ in 0..ATTEMPTS_MAX {
         let image = quorum.image();
@@ -106,9 +98,7 @@ pub(super) async fn register(
                 if is_cluster_member {
                     dir_set.prepare_each(|_, log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
                     quorum.clear_restored_flag().await?;
-                } else if last_epoch.is_some()
-                    && let Err(error) = marker.write(epoch)
-                {
+                } else if let Some(Err(error)) = marker.as_ref().map(|marker| marker.write(epoch)) {
                     // The broker must start on a full disk, or nothing could be deleted from it.
                     warn!(%error, "failed to record the broker epoch; check the disk's free space");
                 }
@@ -121,6 +111,24 @@ pub(super) async fn register(
         }
     }
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
+}
+
+/// Returns the marker to update after the registration, unless this is the broker's first.
+///
+/// # Errors
+/// Fails if a standalone node's metadata log is older than its marker.
+fn check_epoch_marker(
+    quorum: &Quorum,
+    config: &BrokerConfig,
+) -> Result<Option<BrokerEpochMarker<'static>>, BrokerError> {
+    let marker = BrokerEpochMarker::of(&OsDisk, config.data_dir());
+    match quorum.image().broker(config.node_id).map(|last| last.epoch) {
+        None => Ok(marker.remove().map(|()| None)?),
+        last_epoch if config.membership.is_none() && marker.read() > last_epoch => {
+            Err(BrokerError::OutdatedMetadata { marker: marker.path })
+        }
+        Some(_) => Ok(Some(marker)),
+    }
 }
 
 /// What a log directory recorded about the incarnations that used it before this one.

@@ -148,16 +148,7 @@ pub(crate) fn open(
 ) -> Result<RecoveredLog, StorageError> {
     let start = checkpointed.log_start_offset.max(0);
     let empty_log = |has_dir| RecoveredLog::empty(start, limits, has_dir);
-    let names = match disk.list(dir) {
-        Ok(names) => names,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(empty_log(false)),
-        Err(error) => return Err(StorageError::io("list", dir)(error)),
-    };
-    if !checkpointed.clean {
-        // Make the listed files durable: the previous process may have been killed after creating them but before
-        // fsyncing the directory.
-        disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
-    }
+    let Some(names) = list_durably(disk, dir, checkpointed.clean)? else { return Ok(empty_log(false)) };
     let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
     let last_snapshot = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).max();
     let bases = segment_bases(disk, dir, names)?;
@@ -171,10 +162,7 @@ pub(crate) fn open(
     let known_epochs = stored_epochs.filter(|epochs| checkpointed.matches_epochs(epochs));
     checkpointed.check_start(disk, dir, first, manifest)?;
     if config.compact && !checkpointed.is_replicated && bases.len() > 2 && checkpointed.is_unlisted(first, manifest) {
-        warn!(
-            log = %dir.display(),
-            "segment-manifest is missing, so a lost segment would pass for compaction; if files were deleted, restore them"
-        );
+        warn_without_manifest(dir);
     }
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
@@ -228,6 +216,27 @@ pub(crate) fn open(
         reread_bytes,
         is_sealed,
     })
+}
+
+/// Lists the files in `dir`, if it exists.
+fn list_durably(disk: &dyn Disk, dir: &Path, is_clean: bool) -> Result<Option<Vec<(String, bool)>>, StorageError> {
+    let names = match disk.list(dir) {
+        Ok(names) => names,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(StorageError::io("list", dir)(error)),
+    };
+    if !is_clean {
+        // The previous process may have been killed after creating the files but before fsyncing the directory.
+        disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
+    }
+    Ok(Some(names))
+}
+
+fn warn_without_manifest(dir: &Path) {
+    warn!(
+        log = %dir.display(),
+        "segment-manifest is missing, so a lost segment would pass for compaction; if files were deleted, restore them"
+    );
 }
 
 /// Opens the active segment and adds it to `segments`. Returns the log end offset, the producer state, and the values of
