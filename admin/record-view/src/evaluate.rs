@@ -56,7 +56,7 @@ impl<'a> Part<'a> {
 
     /// Whether the decoded JSON or the raw bytes contain `text`.
     pub fn contains(&self, text: &str) -> bool {
-        self.decoded.is_some_and(|json| json.contains(text)) || self.text().contains(text)
+        self.decoded.is_some_and(|json| json_contains(json, text)) || json_contains(self.text(), text)
     }
 
     /// Returns the text, without the quotes that JSON serializers put around a string.
@@ -105,6 +105,24 @@ impl FilterInput<'_> {
             PartName::Header(Some(name)) => self.headers.iter().any(|(other, value)| other == name && test_part(value)),
         }
     }
+}
+
+/// Whether `text` occurs in `json` as it is written, or in one of its strings once the escapes are decoded. Python's
+/// `json.dumps`, for one, escapes everything but ASCII.
+fn json_contains(json: &str, text: &str) -> bool {
+    if json.contains(text) {
+        return true;
+    }
+    let mut rest = if json.contains('\\') { json } else { "" };
+    while let Some(start) = rest.find('"') {
+        let mut strings = serde_json::Deserializer::from_str(&rest[start..]).into_iter::<String>();
+        match strings.next() {
+            Some(Ok(string)) if string.contains(text) => return true,
+            Some(Ok(_)) => rest = &rest[start + strings.byte_offset()..],
+            _ => break,
+        }
+    }
+    false
 }
 
 fn any_in(json: &Value, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
@@ -172,8 +190,8 @@ impl SelectedValue<'_, '_> {
         match self {
             SelectedValue::Part(part) => part.contains(text),
             SelectedValue::Json(Value::String(found)) => found.contains(text),
-            SelectedValue::Large(json) => json.contains(text),
-            SelectedValue::Json(json) => json.to_string().contains(text),
+            SelectedValue::Large(json) => json_contains(json, text),
+            SelectedValue::Json(json) => json_contains(&json.to_string(), text),
         }
     }
 
@@ -308,6 +326,17 @@ mod tests {
         let record = FilterInput { key: None, value: Some(value), headers: Vec::new() };
         assert!(Filter::parse("$.id == 7 && $.name == 'Ada'").unwrap().matches(&record));
         assert!(record.contains("\"name\"") && record.contains("Ada") && !record.contains("Bob"));
+    }
+
+    #[test]
+    fn escaped_json_strings_are_searched_as_text() {
+        let value = r#"{"path": "C:\\u00fc", "name": "M\u00fcller \ud83d\ude00", "quote": "a\"b"}"#;
+        for (text, is_found) in
+            [("Müller 😀", true), ("a\"b", true), ("M\\u00fc", true), ("C:ü", false), ("Möller", false)]
+        {
+            assert_eq!(Part::new(value.as_bytes(), None).contains(text), is_found, "{text}");
+        }
+        assert!(is_match("$ contains 'Müller'", None, Some(value)));
     }
 
     #[test]
