@@ -15,8 +15,12 @@ use crate::context::Context;
 const NODES_MAX: usize = 1000;
 
 pub(crate) async fn handle(context: Context, request: RemoveNodesRequest) -> RemoveNodesResponse {
+    // `ottla doctor` sends a request without nodes, which only lists them.
+    let is_listing = request.node_ids.is_empty();
     if let Err(ApiError { error: error_code, message }) = change(&context, request).await {
-        warn!(client_id = &*context.client_id, reason = message, "refused a request to remove nodes");
+        if !is_listing {
+            warn!(client_id = &*context.client_id, reason = message, "refused a request to remove nodes");
+        }
         return RemoveNodesResponse { error_code, error_message: Some(message), ..Default::default() };
     }
     let quorum = context.broker.cluster().quorum();

@@ -49,8 +49,8 @@ pub fn members(
         let last_seen = since_contact_ms.get(&id).map(|ms| format!(", last seen {} ago", duration(*ms)));
         let description = format!("broker {id} is fenced{}", last_seen.unwrap_or_default());
         let remedy = format!(
-            "restart the broker, or check its log; to remove it permanently, run `ottla cluster balance --drain {id} \
-             --execute` and then `kafka-cluster unregister --id {id}`"
+            "restart the broker, or check its log; if it is gone for good, start a new node with --join and run \
+             `ottla cluster remove {id}`, or go on with fewer replicas: `ottla cluster remove {id} --lower-replication-factor`"
         );
         findings.push(Finding::warn(CHECK, description, remedy));
     }

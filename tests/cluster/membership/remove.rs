@@ -92,6 +92,25 @@ async fn active_controller_and_dead_voter_are_replaced_by_observers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn doctors_remedy_removes_a_dead_node_of_three() {
+    let (mut nodes, _) = prepare(3, 3, &[]);
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    create_topic(&nodes.client().await, TOPIC, 3, 3).await;
+    nodes.nodes.remove(&3).unwrap().kill();
+    let remedy = "cluster remove 3 --lower-replication-factor";
+    nodes
+        .wait_until("doctor names the remedy", async |nodes| {
+            let report = format!("{:?}", run(nodes, "doctor -o json"));
+            report.contains(&format!("`ottla {remedy}`")).then_some(()).ok_or(report)
+        })
+        .await;
+    run_ok(&nodes, remedy);
+    until_replicas(&mut nodes, TOPIC, |replicas| replicas.iter().all(|ids| ids.len() == 2 && !ids.contains(&3))).await;
+    assert!(!run_ok(&nodes, "cluster").contains("fenced"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unsafe_removals_are_refused_and_a_stalled_one_can_be_cancelled() {
     let (mut nodes, joiners) = prepare(4, 3, &["ottla.auto.balance.enable=false"]);
     nodes.start_all();
