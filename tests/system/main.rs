@@ -15,6 +15,7 @@ mod durability;
 mod full_disk;
 mod group_convergence;
 mod group_migration;
+mod guard_rails;
 mod http_guards;
 mod http_health;
 mod journal;

@@ -32,7 +32,7 @@ impl ValueType {
                 ValueType::List
             }
             "min.insync.replicas" => ValueType::Integer,
-            "preallocate" | "ottla.backup.exclude" => ValueType::Flag,
+            "preallocate" | "ottla.backup.exclude" | "ottla.deletion.protection" => ValueType::Flag,
             _ => match name.rsplit('.').next() {
                 Some("enable" | "disable" | "validation") => ValueType::Flag,
                 Some("ms") => ValueType::Time,

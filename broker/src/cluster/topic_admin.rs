@@ -15,7 +15,8 @@ use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_c
 use super::{Cluster, new_id};
 use crate::config::{
     BrokerConfig, BrokerConfigChange, DeadLetterQueue, InitialTopic, StateTopicConfig, check_dead_letter_topic,
-    no_effect_changes, validate_group_configs, validate_tiering_change, validate_topic_configs,
+    check_protected_retention, no_effect_changes, validate_group_configs, validate_tiering_change,
+    validate_topic_configs,
 };
 use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
@@ -32,19 +33,21 @@ impl Cluster {
     pub(crate) async fn auto_create(self: &Arc<Self>, names: &BTreeSet<String>) -> BTreeMap<String, ErrorCode> {
         let mut errors = BTreeMap::new();
         let image = self.image();
-        let mut is_metadata_budget_exhausted = false;
+        // The metadata budget and the rules for partitions and replicas refuse every further topic too.
+        let mut are_all_refused = false;
         for name in names.iter().filter(|name| image.topic(name).is_none()) {
             let created = if is_internal(name) || name == SCHEMAS_TOPIC {
-                self.internal_topic(name).await.map(|_| ())
-            } else if is_metadata_budget_exhausted {
+                self.internal_topic(name).await.map(drop).map_err(|code| ApiError::new(code, code.default_message()))
+            } else if are_all_refused {
                 errors.insert(name.clone(), ErrorCode::POLICY_VIOLATION);
                 continue;
             } else {
-                self.create_topic(name, &DEFAULT_LAYOUT, BTreeMap::new()).await.map_err(|error| error.error)
+                self.create_topic(name, &DEFAULT_LAYOUT, BTreeMap::new()).await
             };
-            if let Err(code) = created {
-                is_metadata_budget_exhausted |= code == ErrorCode::POLICY_VIOLATION;
-                warn!(topic = name, error = %code, "failed to auto-create topic");
+            if let Err(ApiError { error: code, message }) = created {
+                are_all_refused |=
+                    code == ErrorCode::POLICY_VIOLATION && self.config().topic_rules.check_name(name).is_ok();
+                warn!(topic = name, error = %code, reason = message, "failed to auto-create topic");
                 errors.insert(name.clone(), code);
             }
         }
@@ -109,6 +112,7 @@ impl Cluster {
         let follows_default_factor = follows_default_factor(&self.image(), layout);
         let topic = NewTopic { name: name.into(), id, assignments, configs, follows_default_factor };
         validate_topic_configs(&self.config(), &topic.configs)?;
+        self.config().topic_rules.check(&topic)?;
         let partitions = topic.assignments.len();
         match self.propose_single(Command::CreateTopics(vec![topic])).await {
             Ok(()) => {
@@ -184,6 +188,7 @@ impl Cluster {
             ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
         })?;
         let assignments = place_new_partitions(&image, topic, count, manual_assignments, placement_seed(&image))?;
+        self.config().topic_rules.check_partitions(name, topic.partitions.len() + assignments.len())?;
         if validate_only {
             return Ok(());
         }
@@ -208,6 +213,7 @@ impl Cluster {
                 validate_topic_configs(&self.config(), &new_configs)?;
                 validate_tiering_change(&image, name, &new_configs)?;
                 check_schemas_cleanup_policy(name, &new_configs)?;
+                check_protected_retention(&self.config(), &image, name, &new_configs)?;
             }
             resource @ (ConfigResource::Broker(_) | ConfigResource::DefaultBroker) => {
                 BrokerConfigChange { config: &self.config(), image: &image, resource, configs: &new_configs }

@@ -22,6 +22,7 @@ mod values;
 
 pub(crate) use checks::controller_access::ControllerAccess;
 pub(crate) use dynamic::client_metrics::{describe_client_metrics, validate_client_metrics};
+pub(crate) use dynamic::deletion_protection::{check_protected_retention, check_unprotected};
 pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_clock_problem, describe_default_broker, describe_new_topic,
     describe_topic, describe_warning,

@@ -107,6 +107,7 @@ fn validate(context: &Context, topic: CreatableTopic, preceding_partitions: usiz
     image.check_new_topic(&new)?;
     config::validate_topic_configs(&context.broker.config(), &new.configs)?;
     config::validate_tiering_change(&image, &new.name, &new.configs)?;
+    context.broker.config().topic_rules.check(&new)?;
     Ok(new)
 }
 

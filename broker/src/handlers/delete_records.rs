@@ -9,9 +9,10 @@ use protocol::messages::DeleteRecordsRequest;
 use protocol::messages::delete_records::*;
 use state::acl::{Operation, Resource};
 use tokio::time::{Instant, timeout_at};
-use tracing::error;
+use tracing::{error, warn};
 
 use crate::backup::delete_tiered_records;
+use crate::config::check_unprotected;
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
 use crate::error::storage_error_code;
@@ -28,7 +29,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
     let mut advanced = Vec::new();
     for topic in request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        let permitted = context.check(Operation::Delete, Resource::topic(&topic.name));
+        let permitted = check_topic(&context, &topic.name);
         for requested in topic.partitions {
             let result = match permitted {
                 Ok(()) => delete(&context, &topic.name, &requested).await,
@@ -62,6 +63,15 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
         }
     }
     DeleteRecordsResponse { topics, ..Default::default() }
+}
+
+fn check_topic(context: &Context, topic: &str) -> Result<(), ErrorCode> {
+    context.check(Operation::Delete, Resource::topic(topic))?;
+    check_unprotected(&context.broker.config(), &context.broker.image(), topic).map_err(|refusal| {
+        // The response has no field for a message.
+        warn!(client_id = &*context.client_id, reason = refusal.message, "refused a request to delete records");
+        refusal.error
+    })
 }
 
 /// The followers that are alive, or that could return and lead without hearing of the deletion.

@@ -12,6 +12,7 @@ use state::cluster::{Command, Image};
 use tracing::info;
 
 use crate::cluster::check_schemas_topic_deletion;
+use crate::config::check_unprotected;
 use crate::context::Context;
 use crate::quota::MutationQuota;
 
@@ -43,6 +44,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
         let found = find(&context, &image, &topic).and_then(|(name, id)| {
             let partitions = image.topic_by_id(id).map_or(0, |topic| topic.partitions.len());
             let allowed = check_schemas_topic_deletion(&name, &context.broker.config())
+                .and_then(|()| check_unprotected(&context.broker.config(), &image, &name))
                 .and_then(|()| mutations.record(partitions));
             allowed.map_err(|error| (error.error, error.message))?;
             Ok((name, id))

@@ -123,6 +123,8 @@ pub(crate) struct Partition {
     shared: Arc<SharedState>,
     /// `ottla.durability`: whether acks=all waits for the disk.
     fsync: AtomicBool,
+    /// `ottla.deletion.protection`.
+    is_protected: AtomicBool,
     /// `flush.messages`; `i64::MAX` means that no number of messages triggers a flush.
     flush_messages: AtomicI64,
     /// Whether `flush.ms` is below the background flush interval, so that every append requests an immediate flush.
@@ -168,6 +170,7 @@ impl Partition {
             backup: tiering::backup_state::BackupState::new(),
             shared,
             fsync: AtomicBool::new(true),
+            is_protected: AtomicBool::new(false),
             flush_messages: AtomicI64::new(i64::MAX),
             flush_immediately: AtomicBool::new(false),
             needs_schema_check: AtomicBool::new(false),
@@ -356,6 +359,7 @@ impl Partition {
     /// Applies the topic's configuration immediately.
     fn configure(&self, config: &TopicConfig) {
         self.fsync.store(config.fsync, Ordering::Release);
+        self.is_protected.store(config.is_protected, Ordering::Release);
         let messages = config.flush_messages.and_then(|messages| i64::try_from(messages).ok());
         self.flush_messages.store(messages.unwrap_or(i64::MAX), Ordering::Release);
         let immediately =

@@ -411,6 +411,11 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
     for (topic_partition, result) in delete_records::delete(cluster, &before).await? {
         match result {
             Ok(start_offset) => print_text(&format!("{topic_partition} now starts at offset {start_offset}\n"))?,
+            // The response has no message.
+            Err(ClientError::Kafka { what, code: code @ ErrorCode::POLICY_VIOLATION, .. }) => {
+                let message = Some("the topic has ottla.deletion.protection, or cleanup.policy=compact".into());
+                add_failure(&mut outcome, ClientError::Kafka { what, code, message });
+            }
             Err(error) => add_failure(&mut outcome, error),
         }
     }

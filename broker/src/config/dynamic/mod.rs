@@ -2,6 +2,7 @@
 
 pub(super) mod change_rules;
 pub(super) mod client_metrics;
+pub(super) mod deletion_protection;
 pub(super) mod describe;
 pub(super) mod group;
 pub(super) mod share_group;

@@ -40,6 +40,7 @@ pub(crate) fn validate_topic_configs(
     }
     let config = TopicConfig::from_values(&values, broker.producer_id_expiration_ms);
     super::tiered_topic::check(broker, &config, &values).map_err(invalid_config)?;
+    super::deletion_protection::check_own_retention(&config, overrides).map_err(invalid_config)?;
     if !config.compact && !config.delete && overrides.get("cleanup.policy").is_some_and(|text| text.trim().is_empty()) {
         return Ok(());
     }

@@ -271,6 +271,19 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     .at_least(0)
     .sized_by_memory(),
     Key::unset(
+        "ottla.topic.name.pattern",
+        String,
+        "A regular expression that the whole name of a new topic must match, even if the topic is created automatically.",
+    )
+    .check(Check::Text(check_pattern, "a regular expression in RE2 syntax"))
+    .cluster_wide(),
+    Key::unset("ottla.topic.partitions.max", Int, "The most partitions that a topic may be created with, or grow to.")
+        .at_least(1)
+        .cluster_wide(),
+    Key::broker("ottla.topic.replication.factor.min", Int, "1", "The lowest replication factor of a new topic.")
+        .at_least(1)
+        .cluster_wide(),
+    Key::unset(
         "ottla.topics.file",
         String,
         "A file or directory of topic definitions to apply at startup, before clients are served. It accepts the same \
@@ -301,6 +314,10 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          file may contain commas.",
     ),
 ];
+
+fn check_pattern(text: &str) -> Result<(), std::string::String> {
+    re2::Pattern::new(text).map(drop).map_err(|error| error.to_string())
+}
 
 /// The values of `ottla.durability`, which determines what acks=all waits for.
 pub(super) const DURABILITIES: &[&str] = &["fsync", "kafka"];

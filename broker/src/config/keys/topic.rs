@@ -282,6 +282,14 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         "Whether the backup leaves out the topic's records. A restore then creates the topic empty, at the same end offsets.",
     ),
     Key::topic(
+        "ottla.deletion.protection",
+        Boolean,
+        "false",
+        &[],
+        "Whether to refuse deletion of the topic or its records, and shorter retention, until this setting is removed. The \
+         topic must set `cleanup.policy`, `retention.bytes` and `retention.ms` itself.",
+    ),
+    Key::topic(
         "ottla.durability",
         String,
         "fsync",

@@ -22,6 +22,7 @@ use super::share_config::ShareConfig;
 use super::streams_config::StreamsConfig;
 use super::subsystems::{CleanerConfig, DiskConfig, LeaderRebalanceConfig, ReplicationThrottles, StateTopicConfig};
 use super::topic_config::{TopicConfig, TopicValues};
+use super::topic_rules::TopicRules;
 use super::typed_reader::{TypedReader, or_report};
 use crate::config::keys::key::Value;
 use crate::config::keys::key_table;
@@ -88,6 +89,7 @@ pub(crate) struct BrokerConfig {
 
     pub(crate) auto_create_topics_enable: bool,
     pub(crate) delete_topic_enable: bool,
+    pub(crate) topic_rules: TopicRules,
     pub(crate) num_partitions: i32,
     pub(crate) default_replication_factor: i16,
     pub(crate) offsets_topic_num_partitions: i32,
@@ -144,12 +146,11 @@ impl BrokerConfig {
     /// conflicting numbers.
     pub(crate) fn build(layers: Layers) -> Result<BrokerConfig, Vec<String>> {
         let (values, mut problems) = (TypedReader(&layers), Vec::new());
-        let node_id = or_report(values.node_id(), &mut problems);
         let log_dirs = or_report(values.log_dirs(), &mut problems);
         let network = values.network(&log_dirs.metadata_dir, &mut problems);
         let (limits, topic_values) = (values.limits(), TopicConfig::default_values(&layers));
         let config = BrokerConfig {
-            node_id,
+            node_id: or_report(values.node_id(), &mut problems),
             has_node_id: values.configured_node_id().is_some(),
             membership: network.membership.map(Arc::new),
             join: values.join(),
@@ -177,6 +178,7 @@ impl BrokerConfig {
             quota_windows: values.quota_windows(),
             auto_create_topics_enable: values.flag("auto.create.topics.enable"),
             delete_topic_enable: values.flag("delete.topic.enable"),
+            topic_rules: values.topic_rules(),
             num_partitions: values.int("num.partitions"),
             default_replication_factor: values.short("default.replication.factor"),
             offsets_topic_num_partitions: values.int("offsets.topic.num.partitions"),

@@ -75,6 +75,8 @@ pub(crate) struct TopicConfig {
     pub(crate) retention_hold_until_ms: i64,
     /// `ottla.backup.exclude`.
     pub(crate) is_excluded_from_backup: bool,
+    /// `ottla.deletion.protection`.
+    pub(crate) is_protected: bool,
     pub(crate) segment_bytes: u32,
     pub(crate) segment_index_bytes: u32,
     pub(crate) segment_jitter_ms: u64,
@@ -166,6 +168,7 @@ impl TopicConfig {
             local_retention: values.flag("remote.storage.enable").then(|| local_retention(&values)),
             retention_hold_until_ms: archive::parse_time(values.text("ottla.retention.hold.until")).unwrap_or(0),
             is_excluded_from_backup: values.flag("ottla.backup.exclude"),
+            is_protected: values.flag("ottla.deletion.protection"),
             segment_bytes: values.size("segment.bytes"),
             segment_index_bytes: values.size("segment.index.bytes"),
             segment_jitter_ms: values.unsigned("segment.jitter.ms"),

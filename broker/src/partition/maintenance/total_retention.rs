@@ -119,9 +119,9 @@ impl TotalRetention {
             warn!(
                 total_bytes,
                 limit_bytes,
-                "total log size exceeds ottla.log.retention.total.bytes, and only active segments, internal topics \
-                 and topics without delete in cleanup.policy remain; lower segment.bytes or segment.ms, add delete \
-                 to cleanup.policy, delete topics, or raise the limit"
+                "total log size exceeds ottla.log.retention.total.bytes, and only active segments, internal or \
+                 protected topics and topics without delete in cleanup.policy remain; lower segment.bytes or \
+                 segment.ms, add delete to cleanup.policy, delete topics, or raise the limit"
             );
         }
     }
@@ -188,6 +188,7 @@ impl TotalRetention {
                 let (closed, end_offset) = (partition.log().closed_segments(), partition.evictable_end_offset());
                 closed.into_iter().take_while(|segment| segment.end_offset <= end_offset).collect()
             }
+            false if partition.is_protected.load(Ordering::Acquire) => Vec::new(),
             false => partition.log().deletable_segments(),
         };
         let mut candidates: Vec<Vec<ClosedSegment>> = partitions.iter().map(deletable).collect();
