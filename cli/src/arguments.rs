@@ -26,6 +26,7 @@ use crate::quota::QuotaCommand;
 use crate::reassignment::balance::BalanceArgs;
 use crate::reassignment::remove_nodes::RemoveArgs;
 use crate::recover::RecoverArgs;
+use crate::replay::ReplayArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
 use crate::terminal_output::OutputArgs;
@@ -74,6 +75,8 @@ pub struct NativeInvocation {
     pub(crate) bootstrap: Option<String>,
     /// The client properties file.
     pub(crate) config: Option<PathBuf>,
+    /// The name of the profile that takes the place of `config`.
+    pub(crate) profile: Option<String>,
     pub(crate) subcommand: NativeCommand,
 }
 
@@ -83,6 +86,7 @@ pub(crate) enum NativeCommand {
     Topic(TopicCommand),
     Produce(ProduceArgs),
     Consume(Box<ConsumeArgs>),
+    Replay(ReplayArgs),
     Group(GroupCommand),
     Config(ConfigCommand),
     User(UserCommand),
@@ -148,6 +152,9 @@ struct CommandLine {
     /// $OTTLA_CLIENT_CONFIG]
     #[arg(long, value_name = "FILE", global = true)]
     command_config: Option<PathBuf>,
+    /// Take the brokers and client properties from ~/.config/ottla/NAME.properties, and none from the environment
+    #[arg(long, value_name = "NAME", global = true)]
+    profile: Option<String>,
     /// List the Kafka tools that run as `ottla kafka-topics` or through a link with that name, including stubs that
     /// only print what to use instead
     #[arg(long)]
@@ -186,6 +193,10 @@ enum Command {
     Produce(ProduceArgs),
     /// Consume records from topics and print them
     Consume(Box<ConsumeArgs>),
+    /// Send the records of a share group's dead-letter queue back to their original partitions
+    ///
+    /// The queue keeps its records, so running this again replays them again. Every group of the original topic gets them.
+    Replay(ReplayArgs),
     /// Manage consumer groups and their offsets
     #[command(subcommand)]
     Group(GroupCommand),
@@ -272,8 +283,9 @@ enum ClusterCommand {
 impl CommandLine {
     fn into_invocation(self, environment: &dyn Fn(&str) -> Option<String>) -> Result<Invocation, clap::Error> {
         let conflict = |text: &str| Self::command().error(ErrorKind::ArgumentConflict, text);
-        let environment = |name| environment(name).filter(|value| !value.is_empty());
-        let CommandLine { broker: outer, bootstrap, command_config, list_kafka_tools, list_faces, command } = self;
+        let CommandLine { broker: outer, bootstrap, command_config, profile, list_kafka_tools, list_faces, command } =
+            self;
+        let environment = |name| environment(name).filter(|value| !value.is_empty() && profile.is_none());
         if list_kafka_tools || list_faces {
             return Ok(Invocation::KafkaToolNames(kafka_tools::names().collect()));
         }
@@ -288,6 +300,12 @@ impl CommandLine {
                 return Err(conflict(
                     "--command-config applies only to client commands; to configure a broker, use --config",
                 ));
+            }
+            Command::Broker(_) | Command::Healthcheck { .. } if profile.is_some() => {
+                return Err(conflict("--profile does not apply to the broker or its health check"));
+            }
+            _ if profile.is_some() && command_config.is_some() => {
+                return Err(conflict("--profile cannot be used with --command-config"));
             }
             Command::Broker(inner) => return Ok(outer.merge(inner)),
             Command::Healthcheck { config } => {
@@ -306,6 +324,7 @@ impl CommandLine {
             }
             Command::Produce(args) => NativeCommand::Produce(args),
             Command::Consume(args) => NativeCommand::Consume(args),
+            Command::Replay(args) => NativeCommand::Replay(args),
             Command::Group(subcommand) => NativeCommand::Group(subcommand),
             Command::Config(subcommand) => NativeCommand::Config(subcommand),
             Command::User(subcommand) => NativeCommand::User(subcommand),
@@ -332,7 +351,7 @@ impl CommandLine {
         };
         let bootstrap = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
         let config = command_config.or_else(|| environment(CONFIG_VARIABLE).map(PathBuf::from));
-        Ok(Invocation::Native(NativeInvocation { bootstrap, config, subcommand }))
+        Ok(Invocation::Native(NativeInvocation { bootstrap, config, profile, subcommand }))
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use client::Target;
 
 use crate::error::Failure;
+use crate::profile;
 use crate::properties::Properties;
 
 pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
@@ -17,14 +18,24 @@ pub(crate) const CONFIG_VARIABLE: &str = "OTTLA_CLIENT_CONFIG";
 ///
 /// # Errors
 /// Fails if the properties file is unreadable or its security settings are invalid.
-pub(crate) fn resolve(bootstrap: Option<&str>, config: Option<&Path>) -> Result<(Target, Properties), Failure> {
-    let path = config.map(Path::to_string_lossy);
-    let mut properties = Properties::load_client(path.as_deref())?;
+pub(crate) fn resolve(
+    bootstrap: Option<&str>,
+    config: Option<&Path>,
+    profile: Option<&str>,
+) -> Result<(Target, Properties), Failure> {
+    let mut properties = match profile {
+        Some(name) => profile::load(name)?,
+        None => Properties::load_client(config.map(Path::to_string_lossy).as_deref())?,
+    };
     let all = properties.clone();
     let security = properties.take_security()?;
     // `bootstrap.servers` is the Java client's key, and `metadata.broker.list` is librdkafka's.
     let from_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
-    let bootstrap = bootstrap.map(str::to_owned).or(from_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
+    let bootstrap = match (bootstrap.map(str::to_owned).or(from_file), profile) {
+        (Some(bootstrap), _) => bootstrap,
+        (None, Some(name)) => return Err(Failure::Input(format!("profile {name} does not set bootstrap.servers"))),
+        (None, None) => DEFAULT_BOOTSTRAP.into(),
+    };
     Ok((Target { bootstrap, security }, all))
 }
 
@@ -39,7 +50,7 @@ mod tests {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         writeln!(file, "bootstrap.servers = k:1").unwrap();
         let target = |bootstrap: Option<&str>, config: bool| {
-            resolve(bootstrap, config.then(|| file.path())).unwrap().0.bootstrap
+            resolve(bootstrap, config.then(|| file.path()), None).unwrap().0.bootstrap
         };
         assert_eq!(target(None, false), DEFAULT_BOOTSTRAP);
         assert_eq!(target(None, true), "k:1");

@@ -20,6 +20,7 @@ use crate::table::Table;
 use crate::terminal_output::{OutputArgs, print_as, print_text};
 
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
+const URL_KEY: &str = "connect.url";
 const DEFAULT_URL: &str = "http://localhost:8083";
 const BASIC_AUTH_KEY: &str = "connect.basic.auth.user.info";
 /// The limits on requests to Kafka Connect. The timeout is long because Connect responds slowly during a rebalance.
@@ -27,7 +28,7 @@ const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), respon
 
 #[derive(Debug, Args)]
 pub(crate) struct ConnectorArgs {
-    /// URL of the Kafka Connect REST API [default: $OTTLA_CONNECT_URL, or http://localhost:8083]
+    /// URL of the Kafka Connect REST API [default: $OTTLA_CONNECT_URL, the client property connect.url, or http://localhost:8083]
     #[arg(long, value_name = "URL", global = true)]
     connect: Option<String>,
     #[command(subcommand)]
@@ -167,11 +168,11 @@ fn format_status(status: &Status) -> String {
 
 impl ConnectClient {
     fn from_settings(option: Option<&str>, properties: &Properties) -> Result<ConnectClient, String> {
-        let variable = std::env::var(URL_VARIABLE).ok().filter(|url| !url.trim().is_empty());
+        let variable = properties.server_variable(URL_VARIABLE);
         let base_url = match (option, &variable) {
             (Some(url), _) => HttpUrl::parse("--connect", url)?,
             (None, Some(url)) => HttpUrl::parse(URL_VARIABLE, url)?,
-            (None, None) => HttpUrl::parse("--connect", DEFAULT_URL)?,
+            (None, None) => HttpUrl::parse(URL_KEY, properties.get(URL_KEY).unwrap_or(DEFAULT_URL))?,
         };
         let get = |key: &str| properties.get(key).map(str::to_owned);
         let tls = if base_url.is_tls { Some(ClientTls::load(&TlsSettings::for_client(&get)?)?) } else { None };

@@ -64,6 +64,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ottla produce orders < orders.txt",
             "ottla produce orders --key-separator : --header source=import < keyed.txt",
             "ottla produce orders --schema orders-value < orders.jsonl",
+            "ottla produce orders --input json < export.jsonl",
         ],
     ),
     (
@@ -77,6 +78,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ottla consume orders --group billing",
         ],
     ),
+    ("ottla replay", &["ottla replay dlq.jobs --dry-run", "ottla replay dlq.jobs --since 2h --filter '$.amount>100'"]),
     ("ottla group list", &["ottla group list"]),
     ("ottla group describe", &["ottla group describe billing", "ottla group describe billing -o json"]),
     ("ottla group history", &["ottla group history billing"]),

@@ -48,13 +48,17 @@ mod kafka_tools;
 mod local_broker_config;
 mod perf;
 mod produce;
+mod profile;
 mod properties;
 mod quorum_loss;
 mod quota;
 mod reassignment;
+mod record_json;
 mod record_printer;
+mod record_template;
 mod recover;
 mod registry_error;
+mod replay;
 mod schema;
 mod segment_reader;
 mod small_file;
@@ -85,7 +89,7 @@ pub use crate::kafka_tools::{KafkaToolCall, run as run_kafka_tool};
 pub use crate::local_broker_config::BrokerSettingsLoader;
 use crate::properties::Properties;
 use crate::quota::QuotaCommand;
-use crate::schema::{Decoder, RegistryClient};
+use crate::schema::{Decoder, RegistryArgs, RegistryClient};
 use crate::topic::TopicCommand;
 use crate::user::UserCommand;
 
@@ -99,7 +103,11 @@ pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
         NativeCommand::Cert(subcommand) => (cert::run(subcommand, settings), String::new()),
         NativeCommand::Convert(subcommand) => (convert::run(subcommand, check_setting), String::new()),
-        subcommand => match connection_settings::resolve(tool.bootstrap.as_deref(), tool.config.as_deref()) {
+        subcommand => match connection_settings::resolve(
+            tool.bootstrap.as_deref(),
+            tool.config.as_deref(),
+            tool.profile.as_deref(),
+        ) {
             Ok((target, properties)) => {
                 let outcome = match subcommand {
                     NativeCommand::Schema(args) => schema::run(args, &properties, &target),
@@ -179,19 +187,8 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
             let registry = if args.schema.is_some() { locate()? } else { None };
             produce::run(cluster, args, registry).await
         }
-        NativeCommand::Consume(args) => {
-            let (option, uses_tls) = (args.registry.registry.as_deref(), target.security.tls.is_some());
-            let registry = match RegistryClient::find(option, properties, &target.bootstrap, uses_tls) {
-                // Without `--registry`, invalid registry settings are only a warning, because records can be printed
-                // undecoded.
-                Err(reason) if args.registry.registry.is_none() => {
-                    eprintln!("ottla: warning: records are printed without decoding: {reason}");
-                    None
-                }
-                found => found?,
-            };
-            consume::run(cluster, args, Decoder::new(registry).with_discovery(target, properties)).await
-        }
+        NativeCommand::Consume(args) => consume::run(cluster, args, decoder(&args.registry, target, properties)?).await,
+        NativeCommand::Replay(args) => replay::run(cluster, args, decoder(&args.registry, target, properties)?).await,
         NativeCommand::Group(subcommand) => group::run(cluster, subcommand).await,
         NativeCommand::Config(subcommand) => config::run(cluster, subcommand).await,
         NativeCommand::User(subcommand) => user::run(cluster, subcommand).await,
@@ -209,6 +206,19 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         | NativeCommand::Recover(_) => Ok(()),
         NativeCommand::Schema(_) | NativeCommand::Snippet(_) | NativeCommand::Connector(_) => Ok(()),
     }
+}
+
+fn decoder(args: &RegistryArgs, target: &Target, properties: &Properties) -> Result<Decoder, Failure> {
+    let (option, uses_tls) = (args.registry.as_deref(), target.security.tls.is_some());
+    let registry = match RegistryClient::find(option, properties, &target.bootstrap, uses_tls) {
+        // Without `--registry`, invalid registry settings are only a warning, because records can be printed undecoded.
+        Err(reason) if option.is_none() => {
+            eprintln!("ottla: warning: records are printed without decoding: {reason}");
+            None
+        }
+        found => found?,
+    };
+    Ok(Decoder::new(registry).with_discovery(target, properties))
 }
 
 /// Prints the completion script for a shell.

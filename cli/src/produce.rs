@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, partition_for_key};
 use protocol::ErrorCode;
 use protocol::records::Codec;
 
 use crate::clock::now_ms;
 use crate::error::{Failure, Outcome};
+use crate::record_json;
 use crate::schema::{Encoder, RegistryArgs, RegistryClient};
 use crate::stdin;
 use crate::terminal_output::print_text;
@@ -19,6 +20,12 @@ use crate::value_parsers::{acks, codec, key_value};
 pub(crate) struct ProduceArgs {
     /// Topic to produce to
     pub(crate) topic: String,
+    /// Input format; json is what `ottla consume -o json` writes, with keys, headers, timestamps and tombstones
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "text")]
+    input: InputFormat,
+    /// With --input json, produce each record to the partition that it names
+    #[arg(long, conflicts_with = "partition")]
+    keep_partition: bool,
     /// Add this header to every record (repeatable)
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", value_parser = key_value)]
     pub(crate) headers: Vec<String>,
@@ -44,6 +51,13 @@ pub(crate) struct ProduceArgs {
     pub(crate) registry: RegistryArgs,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum InputFormat {
+    Text,
+    #[value(alias = "jsonl")]
+    Json,
+}
+
 /// The settings for producing lines.
 pub(crate) struct ProduceSettings<'a> {
     pub(crate) topic: &'a str,
@@ -64,6 +78,9 @@ pub(crate) struct Line {
     pub(crate) key: Option<Bytes>,
     pub(crate) value: Option<Bytes>,
     pub(crate) headers: Vec<(String, Option<Bytes>)>,
+    /// `None` means now.
+    pub(crate) timestamp_ms: Option<i64>,
+    pub(crate) partition: Option<i32>,
 }
 
 /// A callback that parses a line, given its 1-based line number.
@@ -71,6 +88,12 @@ pub(crate) type LineParser<'a> = &'a dyn Fn(Bytes, usize) -> Result<Line, Failur
 
 /// Runs `ottla produce`.
 pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<RegistryClient>) -> Outcome {
+    let is_json = args.input == InputFormat::Json;
+    if is_json && args.key_separator.is_some() || !is_json && args.keep_partition {
+        return Err(Failure::Usage(
+            "--key-separator needs --input text, and --keep-partition needs --input json".into(),
+        ));
+    }
     let encoder = match (&args.schema, registry) {
         (None, _) => None,
         (Some(schema), Some(registry)) => Some(Encoder::find(&registry.required(), &args.topic, schema)?),
@@ -100,15 +123,30 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
         (name.to_owned(), Some(Bytes::copy_from_slice(value.as_bytes())))
     };
     let headers: Vec<_> = args.headers.iter().map(header).collect();
-    let read = |line: Bytes, number| match &args.key_separator {
-        None => Ok(Line { key: None, value: value(line, number)?, headers: headers.clone() }),
-        Some(separator) => {
-            let (key, rest) = split(&line, separator).ok_or_else(|| {
-                Failure::Input(format!("line {number} does not contain the key separator {separator:?}"))
-            })?;
-            Ok(Line { key: Some(key), value: value(rest, number)?, headers: headers.clone() })
+    let read = |line: Bytes, number| {
+        let mut record = match &args.key_separator {
+            None if is_json => record_json::parse(&line, encoder.as_ref())
+                .map_err(|reason| Failure::Input(format!("line {number}: {reason}")))?,
+            None => Line { value: value(line, number)?, ..Line::default() },
+            Some(separator) => {
+                let (key, rest) = split(&line, separator).ok_or_else(|| {
+                    Failure::Input(format!("line {number} does not contain the key separator {separator:?}"))
+                })?;
+                Line { key: Some(key), value: value(rest, number)?, ..Line::default() }
+            }
+        };
+        if args.keep_partition && record.partition.is_none() {
+            return Err(Failure::Input(format!("line {number} names no partition")));
         }
+        record.headers.extend_from_slice(&headers);
+        Ok(Line { partition: record.partition.filter(|_| args.keep_partition), ..record })
     };
+    // A misspelt name would otherwise go unnoticed.
+    if cluster.topic(&args.topic).await.is_err_and(|error| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))
+    {
+        let count = cluster.topic_or_create(&args.topic).await?.partition_count();
+        eprintln!("created topic {} with {count} partition{}", args.topic, if count == 1 { "" } else { "s" });
+    }
     produce_stdin(cluster, &settings, &read).await
 }
 
@@ -174,18 +212,25 @@ impl Partitioner {
         lines: Vec<Vec<u8>>,
         lines_before: usize,
     ) -> (BTreeMap<i32, Vec<OutgoingRecord>>, Outcome) {
-        let timestamp_ms = now_ms();
+        let now_ms = now_ms();
         let mut by_partition: BTreeMap<i32, Vec<OutgoingRecord>> = BTreeMap::new();
         for (index, line) in lines.into_iter().enumerate() {
-            let Line { key, value, headers } = match read(Bytes::from(line), lines_before + index + 1) {
+            let number = lines_before + index + 1;
+            let Line { key, value, headers, timestamp_ms, partition } = match read(Bytes::from(line), number) {
                 Ok(line) => line,
                 Err(failure) => return (by_partition, Err(failure)),
             };
-            let partition = match (&key, fixed_partition) {
+            let partition = match (&key, fixed_partition.or(partition)) {
+                (_, Some(partition)) if !(0..self.partitions).contains(&partition) => {
+                    let reason =
+                        format!("line {number} names partition {partition}, but the topic has {}", self.partitions);
+                    return (by_partition, Err(Failure::Input(reason)));
+                }
                 (_, Some(partition)) => partition,
                 (Some(key), None) => partition_for_key(key, self.partitions),
                 (None, None) => self.sticky_partition,
             };
+            let timestamp_ms = timestamp_ms.unwrap_or(now_ms);
             by_partition.entry(partition).or_default().push(OutgoingRecord { key, value, headers, timestamp_ms });
         }
         self.sticky_partition = (self.sticky_partition + 1) % self.partitions.max(1);

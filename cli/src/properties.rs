@@ -1,6 +1,7 @@
 //! Kafka client properties, from properties files and `key=value` arguments.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use config_files::providers::Providers;
@@ -10,6 +11,8 @@ use crate::error::Failure;
 use crate::small_file;
 
 const SECURITY_PROTOCOL_KEY: &str = "security.protocol";
+/// Set in the properties of a profile, to its path.
+const PROFILE_KEY: &str = "ottla.profile";
 
 /// A set of properties. Each is removed when it is used, so that the unused ones can be reported.
 #[derive(Clone, Debug, Default)]
@@ -18,7 +21,41 @@ pub(crate) struct Properties(BTreeMap<String, String>);
 impl Properties {
     /// Loads a client properties file and resolves its config provider references.
     pub(crate) fn load_client(path: Option<&str>) -> Result<Properties, Failure> {
-        Properties::load(path)?.resolve()
+        Properties::load_unresolved_client(path)?.resolve()
+    }
+
+    /// Loads a client properties file. A key store or certificate is looked for in the working directory, as by Kafka's
+    /// tools, and then beside the file.
+    pub(crate) fn load_unresolved_client(path: Option<&str>) -> Result<Properties, Failure> {
+        let mut properties = Properties::load(path)?;
+        if let Some(path) = path {
+            properties.locate_beside(Path::new(path), |file| !file.exists());
+        }
+        Ok(properties)
+    }
+
+    /// Loads a profile. Its own key stores and certificates come first, whatever the working directory holds.
+    pub(crate) fn load_profile(path: &Path) -> Result<Properties, Failure> {
+        let mut properties = Properties::load(Some(&path.to_string_lossy()))?.resolve()?;
+        properties.locate_beside(path, |_| true);
+        properties.set(PROFILE_KEY, &path.to_string_lossy());
+        Ok(properties)
+    }
+
+    fn locate_beside(&mut self, path: &Path, should_look: impl Fn(&Path) -> bool) {
+        for (_, value) in self.0.iter_mut().filter(|(key, _)| key.ends_with(".location")) {
+            let file = value.trim();
+            let beside = path.parent().unwrap_or(path).join(file);
+            if !file.is_empty() && should_look(Path::new(file)) && beside.exists() {
+                *value = beside.to_string_lossy().into_owned();
+            }
+        }
+    }
+
+    /// Returns an environment variable that names a server, unless these are a profile's properties: its credentials are
+    /// not meant for that server.
+    pub(crate) fn server_variable(&self, name: &str) -> Option<String> {
+        std::env::var(name).ok().filter(|url| !url.trim().is_empty() && !self.0.contains_key(PROFILE_KEY))
     }
 
     /// Processes client properties as Kafka does: resolves config provider references and trims whitespace. Configs

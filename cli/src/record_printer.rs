@@ -1,13 +1,14 @@
 //! Formats consumed records as text, JSON or CSV.
 
-use std::borrow::Cow;
 use std::io::{self, Write};
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use client::FetchedRecord;
-use record_view::csv::{Cell, Row};
-use serde::Serialize;
+use record_view::csv::Row;
+
+use crate::record_json::{cell, json};
+use crate::record_template::{Template, write_headers};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PrintArgs {
@@ -35,6 +36,13 @@ pub(crate) struct PrintArgs {
     /// Output format [default: text]
     #[arg(short, long, value_enum, value_name = "FORMAT", conflicts_with_all = ["json", "csv"])]
     pub(crate) output: Option<RecordFormat>,
+    /// Print each record by a format string, such as '%p:%o %k %s\n'
+    ///
+    /// As in kcat: %t topic, %p partition, %o offset, %T timestamp, %k key, %s or %v value, %K and %S their sizes (-1 if
+    /// null), %h headers. The escapes are %%, \n, \r, \t and \\.
+    #[arg(short = 'f', long = "format", value_name = "TEXT", value_parser = Template::parse,
+        conflicts_with_all = ["output", "json", "csv", "print_key", "print_partition", "print_offset", "print_timestamp", "print_headers"])]
+    pub(crate) template: Option<Template>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -57,41 +65,6 @@ impl PrintArgs {
     }
 }
 
-#[derive(Serialize)]
-struct JsonRecord<'a> {
-    topic: &'a str,
-    partition: i32,
-    offset: i64,
-    timestamp_ms: i64,
-    key: Option<Cow<'a, str>>,
-    value: Option<Cow<'a, str>>,
-    headers: Vec<JsonHeader<'a>>,
-    key_encoding: Option<Encoding>,
-    value_encoding: Option<Encoding>,
-}
-
-#[derive(Serialize)]
-struct JsonHeader<'a> {
-    name: Cow<'a, str>,
-    value: Option<Cow<'a, str>>,
-    /// Present only if the name is not text.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name_encoding: Option<Encoding>,
-    /// Present only if the value is not text.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_encoding: Option<Encoding>,
-}
-
-/// How a JSON string stands for bytes. The names are those of the CSV format.
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Encoding {
-    Text,
-    Hex,
-    /// The record was decoded by its schema.
-    Json,
-}
-
 /// Writes one record as a line: the selected fields in the order and format of Kafka's console consumer, then the
 /// value. `decoded` is the record as decoded by its schema. No byte is lost: JSON output has hexadecimal where it cannot have text.
 pub(crate) fn write_record(
@@ -105,6 +78,9 @@ pub(crate) fn write_record(
         return out.write_all(b"\n");
     }
     let record = decoded.unwrap_or(record);
+    if let Some(template) = &args.template {
+        return template.write(out, record);
+    }
     if args.print_timestamp {
         write!(out, "Timestamp:{}\t", record.timestamp_ms)?;
     }
@@ -115,8 +91,8 @@ pub(crate) fn write_record(
         write!(out, "Offset:{}\t", record.offset)?;
     }
     if args.print_headers {
-        write_headers(out, record)?;
-        out.write_all(b"\t")?;
+        write_headers(out, record, b":")?;
+        out.write_all(if record.headers.is_empty() { b"NO_HEADERS\t" } else { b"\t" })?;
     }
     if args.print_key {
         out.write_all(or_null(&record.key))?;
@@ -143,67 +119,8 @@ pub(crate) fn write_row(
     out.write_all(row.line().as_bytes())
 }
 
-fn cell<'a>(raw: &'a Option<Bytes>, decoded: Option<&'a Option<Bytes>>) -> Cell<'a> {
-    let changed = decoded.filter(|decoded| *decoded != raw).and_then(|decoded| decoded.as_deref());
-    match (raw, changed.and_then(|json| std::str::from_utf8(json).ok())) {
-        (_, Some(json)) => Cell::Json(json),
-        (Some(bytes), None) => Cell::Bytes(bytes),
-        (None, None) => Cell::Null,
-    }
-}
-
-fn write_headers(out: &mut (impl Write + ?Sized), record: &FetchedRecord) -> io::Result<()> {
-    if record.headers.is_empty() {
-        return out.write_all(b"NO_HEADERS");
-    }
-    for (index, (name, value)) in record.headers.iter().enumerate() {
-        out.write_all(if index == 0 { b"" } else { b"," })?;
-        out.write_all(record.binary_header_names.get(&index).map_or(name.as_bytes(), |name| name))?;
-        out.write_all(b":")?;
-        out.write_all(or_null(value))?;
-    }
-    Ok(())
-}
-
 fn or_null(bytes: &Option<Bytes>) -> &[u8] {
     bytes.as_deref().unwrap_or(b"null")
-}
-
-fn json<'a>(record: &'a FetchedRecord, decoded: Option<&'a FetchedRecord>) -> JsonRecord<'a> {
-    let (key, key_encoding) = encode(cell(&record.key, decoded.map(|decoded| &decoded.key))).unzip();
-    let (value, value_encoding) = encode(cell(&record.value, decoded.map(|decoded| &decoded.value))).unzip();
-    let header = |(index, (name, value)): (usize, &'a (String, Option<Bytes>))| {
-        let binary_name = record.binary_header_names.get(&index);
-        let (value, value_encoding) = encode(cell(value, None)).unzip();
-        JsonHeader {
-            name: binary_name.map_or(name.into(), |name| record_view::hex(name).into()),
-            value,
-            name_encoding: binary_name.map(|_| Encoding::Hex),
-            value_encoding: value_encoding.filter(|encoding| *encoding != Encoding::Text),
-        }
-    };
-    JsonRecord {
-        topic: &record.topic,
-        partition: record.partition,
-        offset: record.offset,
-        timestamp_ms: record.timestamp_ms,
-        key,
-        value,
-        headers: record.headers.iter().enumerate().map(header).collect(),
-        key_encoding,
-        value_encoding,
-    }
-}
-
-fn encode(cell: Cell<'_>) -> Option<(Cow<'_, str>, Encoding)> {
-    match cell {
-        Cell::Null => None,
-        Cell::Json(json) => Some((json.into(), Encoding::Json)),
-        Cell::Bytes(bytes) => Some(match std::str::from_utf8(bytes) {
-            Ok(text) => (text.into(), Encoding::Text),
-            Err(_) => (record_view::hex(bytes).into(), Encoding::Hex),
-        }),
-    }
 }
 
 #[cfg(test)]
@@ -240,6 +157,7 @@ mod tests {
             json: false,
             csv: false,
             output: None,
+            template: None,
         }
     }
 
@@ -258,6 +176,7 @@ mod tests {
             json: false,
             csv: false,
             output: None,
+            template: None,
         };
         let expected = "Timestamp:7\tPartition:1\tOffset:42\ta:1,b:null\tk\tv\n";
         assert_eq!(printed(all.clone(), Some("k"), &[("a", Some("1")), ("b", None)]), expected);

@@ -187,3 +187,35 @@ async fn copies_are_split_to_fit_the_topic_and_an_oversized_one_has_only_headers
     }
     broker.await_line(&["without its key and value", "offset=150"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replay_prefers_the_original_then_the_copy_and_invents_no_tombstone() {
+    let (broker, cluster) = start(4).await;
+    let traced = OutgoingRecord { headers: vec![("trace".into(), Some("t".into()))], ..record("4") };
+    Producer::new(&cluster, Acks::All, Codec::None).send("jobs", 0, &[traced]).await.unwrap();
+    create_topic(&cluster, QUEUE, 1, &[ENABLED]).await;
+    configure(&broker, USE_QUEUE);
+    let mut consumer = join(&cluster).await;
+    let records = take(&mut consumer, 5).await;
+    // Offsets 0 and 3 have no copy.
+    for (offsets, copies) in [(&[0, 3][..], false), (&[1, 2, 4], true)] {
+        configure(&broker, &format!("errors.deadletterqueue.copy.record.enable={copies}"));
+        offsets.iter().for_each(|offset| consumer.acknowledge(&records[*offset], AcknowledgeType::Reject));
+        assert!(consumer.commit().await.values().all(|code| !code.is_error()));
+        let count = async || run(&broker, "consume dlq.jobs -e").unwrap().lines().count();
+        until_equal(if copies { 5 } else { 2 }, count).await;
+    }
+    run(&broker, "topic purge jobs --partition 0 --before 2").unwrap();
+    let replayed = || run(&broker, "consume jobs -e --offset 5 --format %s(%h)").unwrap();
+
+    let report = run(&broker, "replay dlq.jobs --dry-run --filter value>0 -o json").unwrap();
+    let expected = json!({"dry_run": true, "replayed": {"jobs": 3}, "skipped": 0, "complete": true});
+    assert_eq!((serde_json::from_str(&report).ok(), replayed()), (Some(expected), String::new()));
+    let error = run(&broker, "replay dlq.jobs").unwrap_err();
+    assert!(error.contains("offset 0 of jobs-0 is gone") && error.contains("skipped 1 of"), "{error}");
+    assert_eq!(replayed(), "3()1()2()4(trace=t)");
+
+    assert!(run(&broker, "replay jobs").unwrap_err().contains("its headers name no topic"));
+    run(&broker, "topic delete jobs").unwrap();
+    assert!(run(&broker, "replay dlq.jobs").unwrap_err().contains("partition jobs-0 does not exist"));
+}

@@ -9,6 +9,8 @@ mod doctor;
 mod every_tool;
 mod group;
 mod perf;
+mod profiles;
+mod record_formats;
 mod schema;
 mod secured;
 mod startup;

@@ -96,7 +96,7 @@ fn decode_coordinator_record(coordinator: Coordinator, record: &FetchedRecord) -
     Some(FetchedRecord { key: Some(decoded.key.into()), value, ..record.clone() })
 }
 
-fn filter_input(record: &FetchedRecord) -> FilterInput<'_> {
+pub(crate) fn filter_input(record: &FetchedRecord) -> FilterInput<'_> {
     let headers = record.headers.iter().map(|(name, value)| (name.into(), filter_part(value))).collect();
     FilterInput { key: filter_part(&record.key), value: filter_part(&record.value), headers }
 }

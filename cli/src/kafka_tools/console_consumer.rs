@@ -83,7 +83,7 @@ async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
 
 /// Loads the client properties from the config file and the command line.
 pub(super) fn client_properties(parsed: &ParsedArgs) -> Result<Properties, Failure> {
-    let file = Properties::load(parsed.value("command-config")?)?;
+    let file = Properties::load_unresolved_client(parsed.value("command-config")?)?;
     let raw_group_id = file.get("group.id").map(|id| id.trim().to_owned());
     let settings = file.add(parsed.values("command-property"))?.resolve()?;
     // If the file's `group.id` is a config provider reference (`${...}`), compare its resolved value with `--group`.

@@ -65,8 +65,9 @@ pub(crate) async fn run_with_protobuf(parsed: &ParsedArgs) -> Outcome {
 async fn produce(parsed: &ParsedArgs, reader: &str) -> Outcome {
     let topic = parsed.required("topic")?;
     let bootstrap = parsed.required("bootstrap-server")?;
-    let mut settings =
-        Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
+    let mut settings = Properties::load_unresolved_client(parsed.value("command-config")?)?
+        .add(parsed.values("command-property"))?
+        .resolve()?;
     let reader = LineReader::new(parsed, reader)?;
     let codec = match parsed.value("compression-codec")? {
         Some(codec) => Some(codec.to_string()),
@@ -194,14 +195,14 @@ impl LineReader {
         };
         let (key, value) = (key.and_then(|key| self.not_null(key)), self.not_null(rest));
         let Some(SchemaReader { key_encoder: keys, value_encoder: values }) = &self.schemas else {
-            return Ok(Line { key, value, headers });
+            return Ok(Line { key, value, headers, ..Line::default() });
         };
         let encoded = |encoder: &Encoder, json: Option<Bytes>| {
             let encoded = json.map(|json| encoder.encode(&json)).transpose();
             encoded.map_err(|reason| Failure::Input(format!("line {number}: {reason}")))
         };
         let key = if let Some(keys) = keys { encoded(keys, key)? } else { key };
-        Ok(Line { key, value: encoded(values, value)?, headers })
+        Ok(Line { key, value: encoded(values, value)?, headers, ..Line::default() })
     }
 
     fn not_null(&self, text: Bytes) -> Option<Bytes> {
@@ -256,7 +257,7 @@ mod tests {
         let reader = reader("parse.key=true parse.headers=true null.marker=NULL").unwrap();
         let line = reader.read(&"a:1,b:NULL\tk\tv\tw".into(), 1).unwrap();
         let headers = vec![("a".to_string(), Some(Bytes::from("1"))), ("b".to_string(), None)];
-        assert_eq!(line, Line { key: Some("k".into()), value: Some("v\tw".into()), headers });
+        assert_eq!(line, Line { key: Some("k".into()), value: Some("v\tw".into()), headers, ..Line::default() });
         assert_eq!(reader.read(&"NULL\tNULL\tNULL".into(), 1).unwrap(), Line::default());
         let error = reader.read(&"a:1".into(), 7).unwrap_err().to_string();
         assert_eq!(error, "No headers delimiter found on line number 7: 'a:1'");

@@ -62,8 +62,9 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     }
     let topic_name = parsed.required("topic")?;
     let workload = parse_workload(parsed)?;
-    let mut settings =
-        Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
+    let mut settings = Properties::load_unresolved_client(parsed.value("command-config")?)?
+        .add(parsed.values("command-property"))?
+        .resolve()?;
     let from_settings = settings.take("bootstrap.servers");
     let bootstrap = parsed.value("bootstrap-server")?.map(str::to_owned).or(from_settings);
     let missing = || Failure::Usage("error: --bootstrap-server or the bootstrap.servers property is required".into());

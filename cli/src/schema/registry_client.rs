@@ -56,9 +56,7 @@ impl RegistryClient {
         bootstrap: &str,
         uses_tls: bool,
     ) -> Result<Option<RegistryClient>, Failure> {
-        let variable = |name: &str| {
-            std::env::var(name).ok().filter(|url| !url.trim().is_empty()).map(|url| (name.to_owned(), url))
-        };
+        let variable = |name: &str| properties.server_variable(name).map(|url| (name.to_owned(), url));
         let configured = option.map(|url| ("--registry".to_owned(), url.to_owned()));
         let configured = configured.or_else(|| URL_VARIABLES.iter().find_map(|name| variable(name)));
         let configured = configured.or_else(|| Some((URL_KEY.to_owned(), properties.get(URL_KEY)?.to_owned())));
