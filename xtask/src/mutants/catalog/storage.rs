@@ -136,8 +136,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "directory-not-flushed-after-kill",
         file: "storage/src/log/recovery/mod.rs",
-        find: "        disk.sync_dir(dir).map_err(StorageError::io(\"flush\", dir))?;\n    }\n    let names",
-        replace: "    }\n    let names",
+        find: "        disk.sync_dir(dir).map_err(StorageError::io(\"flush\", dir))?;\n    }\n    Ok(Some(names))",
+        replace: "    }\n    Ok(Some(names))",
         package: "storage",
         target: "logs",
         test: "power_loss::segment_recovered_after_a_kill_survives_power_loss",
