@@ -27,7 +27,7 @@ async fn start_offset(cluster: &Cluster, topic: &str) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn protected_topic_keeps_its_records_until_the_setting_is_removed() {
+async fn protected_topic_keeps_its_records_until_the_protection_is_lifted() {
     let broker = BrokerProcess::start(&[]);
     assert_refused(
         &broker,
@@ -35,6 +35,9 @@ async fn protected_topic_keeps_its_records_until_the_setting_is_removed() {
         "retention.bytes",
     );
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    let compacted =
+        "-c ottla.deletion.protection=true -c cleanup.policy=compact -c retention.ms=-1 -c retention.bytes=-1";
+    assert_refused(&broker, &format!("topic create audit {compacted}"), "min.compaction.lag.ms");
     create_topic(&cluster, "audit", 1, &PROTECTED).await;
     create_topic(&cluster, "clicks", 1, &PROTECTED[1..]).await;
     write_large_records(&cluster, "audit", 5, now_ms() - 60_000).await;
@@ -51,6 +54,7 @@ async fn protected_topic_keeps_its_records_until_the_setting_is_removed() {
         "config set --topic audit retention.bytes=1GiB",
         "config set --topic audit cleanup.policy=compact,delete",
         "config unset --topic audit retention.ms",
+        "config unset --topic audit ottla.deletion.protection",
         "config set --topic audit ottla.deletion.protection=false retention.ms=1h",
     ] {
         assert_refused(&broker, line, "ottla.deletion.protection");
@@ -58,7 +62,7 @@ async fn protected_topic_keeps_its_records_until_the_setting_is_removed() {
     run(&broker, "config set --topic audit retention.ms=30d segment.ms=1h").unwrap();
     assert_eq!(start_offset(&cluster, "audit").await, 0);
 
-    run(&broker, "config unset --topic audit ottla.deletion.protection").unwrap();
+    run(&broker, "config set --topic audit ottla.deletion.protection=false").unwrap();
     run(&broker, "topic purge audit").unwrap();
     run(&broker, "topic delete audit").unwrap();
 }
@@ -81,4 +85,5 @@ async fn new_topics_obey_the_rules_and_the_brokers_own_are_exempt() {
     run(&broker, "config set --brokers ottla.topic.replication.factor.min=2").unwrap();
     assert_refused(&broker, "topic create team.c", "ottla.topic.replication.factor.min=2");
     run(&broker, "group reset billing --topic team.a --to earliest").unwrap();
+    run(&broker, "doctor").unwrap();
 }

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use client::health::DOCTOR_TOPIC_PREFIX;
 use client::{Acks, ClientError, Cluster, Consumer, OutgoingRecord, Producer, StartOffset, TopicPartition};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
@@ -16,7 +17,6 @@ use crate::clock::now_ms;
 
 /// The name prefix of the temporary topic. The leading underscores keep the topic out of subscription patterns and
 /// listings.
-const TOPIC_PREFIX: &str = "__ottla-doctor";
 /// The clock skew that causes a warning, because it noticeably affects timestamps and retention.
 const CLOCK_WARN_MS: u64 = 2_000;
 /// The clock skew that fails the check, because a broker rejects records this far in the future
@@ -33,7 +33,7 @@ struct RoundTrip {
 /// Creates a topic, then produces and consumes a record. Deletes the topic even after a failure or Ctrl-C.
 pub(super) async fn check(cluster: &Cluster, check_timeout: Duration) -> Vec<Finding> {
     const CHECK: &str = "roundtrip";
-    let topic = format!("{TOPIC_PREFIX}-{}-{}", now_ms(), std::process::id());
+    let topic = format!("{DOCTOR_TOPIC_PREFIX}-{}-{}", now_ms(), std::process::id());
     let mut create_denied = false;
     let round_trip = async {
         let started = Instant::now();

@@ -30,6 +30,9 @@ pub use share_groups::{stalled_share_group, unusable_dead_letter_queue};
 /// The name of a read-only config entry that a broker reports if it authenticates other nodes only by their address.
 pub const NODE_AUTHENTICATION_KEY: &str = "ottla.cluster.authentication";
 
+/// The start of the names of the temporary topics of `ottla doctor`.
+pub const DOCTOR_TOPIC_PREFIX: &str = "__ottla-doctor";
+
 /// The feature (KIP-584) whose level is Ottla's metadata version. An upgrade is finalized by raising it.
 pub const METADATA_VERSION_FEATURE: &str = "ottla.metadata.version";
 

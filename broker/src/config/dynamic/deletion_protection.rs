@@ -1,4 +1,4 @@
-//! `ottla.deletion.protection`: a topic keeps its records as long as it promised until someone removes the setting.
+//! `ottla.deletion.protection`: a topic keeps its records as long as it promised until someone sets this to false.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,10 +12,12 @@ use crate::config::resolved::topic_config::TopicConfig;
 const KEY: &str = "ottla.deletion.protection";
 /// A broker's defaults for these could shorten the retention without a change to the topic.
 const OWN_KEYS: [&str; 3] = ["cleanup.policy", "retention.bytes", "retention.ms"];
+const OWN_COMPACTION_KEYS: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 
 /// Checks that a protected topic inherits no retention from the brokers.
 pub(super) fn check_own_retention(config: &TopicConfig, overrides: &BTreeMap<String, String>) -> Result<(), String> {
-    let missing: Vec<&str> = OWN_KEYS.into_iter().filter(|key| !overrides.contains_key(*key)).collect();
+    let keys = OWN_KEYS.into_iter().chain(OWN_COMPACTION_KEYS.into_iter().filter(|_| config.compact));
+    let missing: Vec<&str> = keys.filter(|key| !overrides.contains_key(*key)).collect();
     if !config.is_protected || missing.is_empty() {
         return Ok(());
     }
@@ -37,7 +39,7 @@ pub(crate) fn check_unprotected(broker: &BrokerConfig, image: &Image, topic: &st
     }
 }
 
-/// Checks that new settings delete no more of a protected topic than the old ones. That holds for the request that removes
+/// Checks that new settings delete no more of a protected topic than the old ones. That holds for the request that lifts
 /// the protection too, so that one slip is never enough.
 ///
 /// # Errors
@@ -51,6 +53,10 @@ pub(crate) fn check_protected_retention(
     let old = broker.topic_config(image.topic_configs(topic));
     if !old.is_protected {
         return Ok(());
+    }
+    // Topic files, operators and AlterConfigs revert every setting that they do not know of.
+    if !overrides.contains_key(KEY) {
+        return Err(refusal(topic, "that setting cannot be omitted or unset"));
     }
     let new = broker.topic_config(Some(&Arc::new(overrides.clone())));
     let is_lower = |new: Option<u64>, old: Option<u64>| new.unwrap_or(u64::MAX) < old.unwrap_or(u64::MAX);
@@ -70,6 +76,7 @@ pub(crate) fn check_protected_retention(
 }
 
 fn refusal(topic: &str, consequence: &str) -> ApiError {
-    let message = format!("Topic '{topic}' has {KEY}, so {consequence}. First remove that setting on its own.");
+    let message =
+        format!("Topic '{topic}' has {KEY}, so {consequence}. To lift the protection, first set it to false.");
     ApiError::new(ErrorCode::POLICY_VIOLATION, message)
 }

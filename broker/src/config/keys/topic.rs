@@ -286,8 +286,8 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         Boolean,
         "false",
         &[],
-        "Whether to refuse deletion of the topic or its records, and shorter retention, until this setting is removed. The \
-         topic must set `cleanup.policy`, `retention.bytes` and `retention.ms` itself.",
+        "Whether to refuse deletion of the topic or its records, and shorter retention, until this is set to false. The topic \
+         must have its own retention settings.",
     ),
     Key::topic(
         "ottla.durability",

@@ -1,5 +1,6 @@
 //! The operator's rules for new topics.
 
+use client::health::DOCTOR_TOPIC_PREFIX;
 use protocol::ErrorCode;
 use re2::Pattern;
 use state::cluster::{ApiError, NewTopic, SCHEMAS_TOPIC, is_internal};
@@ -34,8 +35,11 @@ impl TopicRules {
     /// # Errors
     /// `POLICY_VIOLATION`, with the rule in the message.
     pub(crate) fn check(&self, topic: &NewTopic) -> Result<(), ApiError> {
-        self.check_name(&topic.name)?;
         self.check_partitions(&topic.name, topic.assignments.len())?;
+        if topic.name.starts_with(DOCTOR_TOPIC_PREFIX) {
+            return Ok(());
+        }
+        self.check_name(&topic.name)?;
         match topic.assignments.iter().map(Vec::len).min().filter(|factor| *factor < self.replication_factor_min) {
             Some(factor) => violation(
                 &topic.name,
