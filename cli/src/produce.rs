@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, partition_for_key};
+use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, Retries, partition_for_key};
 use protocol::ErrorCode;
 use protocol::records::Codec;
 
+use crate::admin::configs;
 use crate::clock::now_ms;
 use crate::error::{Failure, Outcome};
 use crate::record_json;
@@ -112,42 +113,77 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
         skips_oversized: false,
         prompt: None,
     };
-    let value = |line: Bytes, number: usize| match &encoder {
-        None => Ok(Some(line)),
-        Some(encoder) => {
-            encoder.encode(&line).map(Some).map_err(|reason| Failure::Input(format!("line {number}: {reason}")))
-        }
-    };
     let header = |text: &String| {
         let (name, value) = text.split_once('=').unwrap_or((text, ""));
         (name.to_owned(), Some(Bytes::copy_from_slice(value.as_bytes())))
     };
     let headers: Vec<_> = args.headers.iter().map(header).collect();
+    create_if_missing(cluster, &args.topic).await?;
+    let expired_before_ms = if is_json { expired_before_ms(cluster, &args.topic).await? } else { None };
     let read = |line: Bytes, number| {
-        let mut record = match &args.key_separator {
-            None if is_json => record_json::parse(&line, encoder.as_ref())
-                .map_err(|reason| Failure::Input(format!("line {number}: {reason}")))?,
-            None => Line { value: value(line, number)?, ..Line::default() },
-            Some(separator) => {
-                let (key, rest) = split(&line, separator).ok_or_else(|| {
-                    Failure::Input(format!("line {number} does not contain the key separator {separator:?}"))
-                })?;
-                Line { key: Some(key), value: value(rest, number)?, ..Line::default() }
-            }
-        };
+        let mut record = parse_line(args, encoder.as_ref(), line, number)?;
         if args.keep_partition && record.partition.is_none() {
             return Err(Failure::Input(format!("line {number} names no partition")));
+        }
+        if record.timestamp_ms.is_some_and(|ms| Some(ms) < expired_before_ms) {
+            return Err(Failure::Input(format!(
+                "line {number} is older than the topic's retention.ms, and would expire at once; raise that, or remove \
+                 timestamp_ms"
+            )));
         }
         record.headers.extend_from_slice(&headers);
         Ok(Line { partition: record.partition.filter(|_| args.keep_partition), ..record })
     };
-    // A misspelt name would otherwise go unnoticed.
-    if cluster.topic(&args.topic).await.is_err_and(|error| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))
-    {
-        let count = cluster.topic_or_create(&args.topic).await?.partition_count();
-        eprintln!("created topic {} with {count} partition{}", args.topic, if count == 1 { "" } else { "s" });
-    }
+    let read = |line, number| {
+        read(line, number).map_err(|failure| match number {
+            1 => failure,
+            _ => Failure::Input(format!("{failure}\n  the lines before it were produced")),
+        })
+    };
     produce_stdin(cluster, &settings, &read).await
+}
+
+fn parse_line(args: &ProduceArgs, encoder: Option<&Encoder>, line: Bytes, number: usize) -> Result<Line, Failure> {
+    let invalid = |reason: String| Failure::Input(format!("line {number}: {reason}"));
+    let value = |text: Bytes| match encoder {
+        None => Ok(Some(text)),
+        Some(encoder) => encoder.encode(&text).map(Some).map_err(invalid),
+    };
+    match &args.key_separator {
+        None if args.input == InputFormat::Json => record_json::parse(&line, encoder).map_err(invalid),
+        None => Ok(Line { value: value(line)?, ..Line::default() }),
+        Some(separator) => {
+            let (key, rest) = split(&line, separator).ok_or_else(|| {
+                Failure::Input(format!("line {number} does not contain the key separator {separator:?}"))
+            })?;
+            Ok(Line { key: Some(key), value: value(rest)?, ..Line::default() })
+        }
+    }
+}
+
+/// Says when it creates the topic, because a misspelt name would otherwise go unnoticed.
+async fn create_if_missing(cluster: &Cluster, topic: &str) -> Outcome {
+    if cluster.topic(topic).await.is_err_and(|error| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) {
+        let count = cluster.topic_or_create(topic).await?.partition_count();
+        eprintln!("created topic {topic} with {count} partition{}", if count == 1 { "" } else { "s" });
+    }
+    Ok(())
+}
+
+/// The timestamp below which the topic's retention deletes a record, if there is one and the user may know it.
+async fn expired_before_ms(cluster: &Cluster, topic: &str) -> Result<Option<i64>, ClientError> {
+    // A new topic takes time to reach all brokers.
+    let mut retries = Retries::default();
+    let settings = loop {
+        match configs::of_topic(cluster, topic).await {
+            Ok(settings) => break settings.unwrap_or_default(),
+            Err(error) => retries.after(error).await?,
+        }
+    };
+    let has = |key: &str, word: &str| settings.get(key).is_some_and(|value| value.contains(word));
+    let retention_ms = settings.get("retention.ms").and_then(|text| text.parse::<u64>().ok());
+    let expires = has("cleanup.policy", "delete") && has("message.timestamp.type", "CreateTime");
+    Ok(retention_ms.filter(|_| expires).map(|ms| now_ms().saturating_sub_unsigned(ms)))
 }
 
 /// Produces every line of standard input.

@@ -137,6 +137,10 @@ pub(crate) fn parse(line: &[u8], encoder: Option<&Encoder>) -> Result<Line, Stri
         Some(encoder) if record.value_encoding != Some(Encoding::Hex) => encoder.encode(text.as_bytes()),
         _ => decode(text, record.value_encoding),
     };
+    // Kafka's -1 means that the record has no timestamp.
+    if record.timestamp_ms.is_some_and(|ms| ms < -1) {
+        return Err("timestamp_ms is negative".into());
+    }
     Ok(Line {
         key: record.key.map(|key| decode(key, record.key_encoding)).transpose()?,
         value: record.value.map(value).transpose()?,

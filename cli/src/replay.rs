@@ -4,11 +4,13 @@
 //! as it exists.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use client::{
-    ClientError, Cluster, Consumer, FetchedRecord, OutgoingRecord, Producer, StartOffset, TopicPartition, list_offsets,
+    ClientError, Cluster, Consumer, FetchedRecord, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition,
+    list_offsets,
 };
 use protocol::ErrorCode;
 use protocol::records::Codec;
@@ -16,12 +18,13 @@ use record_view::Filter;
 use schemas::LogicalScope;
 use serde::Serialize;
 
+use crate::admin::configs;
 use crate::clock::now_ms;
 use crate::consume::filter_input;
 use crate::error::{Failure, Outcome};
 use crate::schema::{Decoder, RegistryArgs};
 use crate::terminal_output::{OutputArgs, print_as};
-use crate::value_parsers::timestamp_ms;
+use crate::value_parsers::{codec, timestamp_ms};
 
 const HEADER_PREFIX: &str = "__dlq.";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -29,21 +32,29 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Reading on to a record that is at most this far ahead is cheaper than a new fetch.
 const READ_AHEAD_OFFSETS: i64 = 1000;
 const BATCH_BYTES: usize = 512 << 10;
+/// A record of this size is sent alone, so that it can be named if the topic refuses it.
+const LARGE_RECORD_BYTES: usize = 64 << 10;
 /// What a record takes in memory besides its contents.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 /// The most skipped records that are named.
-const WARNINGS_MAX: u64 = 10;
+const WARNINGS_MAX: usize = 10;
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArgs {
     /// The dead-letter topic
     topic: String,
-    /// Replay only the dead-letter records that match an expression, as for `ottla consume`
+    /// Replay only the records that match an expression, as for `ottla consume`; it sees the __dlq.* headers too
     #[arg(long, value_name = "EXPRESSION", value_parser = Filter::parse)]
     filter: Option<Filter>,
     /// Start at this time: epoch milliseconds, 2026-01-31T12:00Z, or a duration ago such as 2h
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = timestamp_ms)]
     since_ms: Option<i64>,
+    /// Also replay to compacted topics, where a record replaces any newer one with its key
+    #[arg(long)]
+    overwrite_keys: bool,
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
+    #[arg(short = 'z', long, value_name = "CODEC", default_value = "none", value_parser = codec)]
+    compression: Codec,
     /// Only count the records
     #[arg(long)]
     dry_run: bool,
@@ -57,25 +68,30 @@ pub(crate) struct ReplayArgs {
 struct Report {
     dry_run: bool,
     /// The acknowledged records, by topic.
-    replayed: BTreeMap<String, u64>,
-    skipped: u64,
+    replayed: BTreeMap<String, usize>,
+    skipped: usize,
     /// False if an error has ended the replay early.
     complete: bool,
 }
 
-pub(crate) async fn run(cluster: &Cluster, args: &ReplayArgs, mut decoder: Decoder) -> Outcome {
+pub(crate) async fn run(cluster: &Cluster, args: &ReplayArgs, decoder: Decoder) -> Outcome {
     let mut replay = Replay {
-        producer: if args.dry_run { None } else { Some(Producer::idempotent(cluster, Codec::None).await?) },
-        originals: Cursor::new(cluster),
+        cluster,
+        args,
+        decoder,
+        producer: if args.dry_run { None } else { Some(Producer::idempotent(cluster, args.compression).await?) },
+        committed: Cursor::new(cluster, Isolation::ReadCommitted),
+        uncommitted: Cursor::new(cluster, Isolation::ReadUncommitted),
+        may_be_compacted: BTreeMap::new(),
         pending: BTreeMap::new(),
         pending_bytes: 0,
         report: Report { dry_run: args.dry_run, ..Report::default() },
     };
-    let outcome = replay.read_queue(cluster, args, &mut decoder).await;
+    let outcome = replay.read_queue().await;
     let report = Report { complete: outcome.is_ok(), ..replay.report };
     if report.complete || !report.replayed.is_empty() {
         let verb = if args.dry_run { "would replay" } else { "replayed" };
-        let line = |(topic, count): (&String, &u64)| {
+        let line = |(topic, count): (&String, &usize)| {
             format!("{verb} {count} record{} to {topic}\n", if *count == 1 { "" } else { "s" })
         };
         print_as(args.output, &report, |report| match report.replayed.is_empty() {
@@ -90,90 +106,175 @@ pub(crate) async fn run(cluster: &Cluster, args: &ReplayArgs, mut decoder: Decod
     }
 }
 
-struct Replay {
+struct Replay<'a> {
+    cluster: &'a Cluster,
+    args: &'a ReplayArgs,
+    decoder: Decoder,
     /// `None` in a dry run.
     producer: Option<Producer>,
-    originals: Cursor,
+    /// These read the originals.
+    committed: Cursor,
+    uncommitted: Cursor,
+    may_be_compacted: BTreeMap<Arc<str>, bool>,
     pending: BTreeMap<TopicPartition, Vec<OutgoingRecord>>,
     pending_bytes: usize,
     report: Report,
 }
 
-impl Replay {
+/// What is left of a record at its offset.
+enum Original {
+    Committed(FetchedRecord),
+    Uncommitted(FetchedRecord),
+    Gone,
+    NoPartition,
+}
+
+impl Replay<'_> {
     /// Stops at the queue's present end, because replayed records may fail again and return to it.
-    async fn read_queue(&mut self, cluster: &Cluster, args: &ReplayArgs, decoder: &mut Decoder) -> Outcome {
+    async fn read_queue(&mut self) -> Outcome {
+        let Replay { cluster, args, .. } = *self;
         let count = cluster.topic(&args.topic).await?.partition_count();
         let partitions: Vec<_> = (0..count).map(|index| TopicPartition::new(args.topic.as_str(), index)).collect();
         let ends = list_offsets(cluster, &partitions, StartOffset::Latest).await?;
         let starts = list_offsets(cluster, &partitions, args.since_ms.map_or(StartOffset::Earliest, StartOffset::Time));
-        let mut letters = Cursor::new(cluster);
+        let mut letters = Cursor::new(cluster, Isolation::ReadUncommitted);
         for (partition, mut offset) in starts.await? {
             let end = ends.get(&partition).copied().unwrap_or(offset);
             while offset < end
                 && let Some(letter) = letters.read_from(&partition, offset).await?.filter(|letter| letter.offset < end)
             {
                 offset = letter.offset + 1;
-                if let Some(filter) = &args.filter
-                    && !filter.matches(&filter_input(
-                        decoder.decoded(&letter, LogicalScope::All)?.as_ref().unwrap_or(&letter),
-                    ))
-                {
-                    continue;
+                if let Some(reason) = self.replay(&letter).await? {
+                    self.skip(1, &format!("offset {} of {partition}: {reason}", letter.offset));
                 }
-                self.add(letter).await?;
             }
         }
-        self.send().await
+        self.flush().await
     }
 
-    async fn add(&mut self, letter: FetchedRecord) -> Outcome {
-        let Some((partition, offset)) = origin(&letter) else {
-            return self.skip(&letter, "its headers name no topic, partition and offset");
+    /// Returns the reason if the record is skipped.
+    async fn replay(&mut self, letter: &FetchedRecord) -> Result<Option<String>, Failure> {
+        let Some((partition, offset)) = origin(letter) else {
+            return Ok(self.is_selected(letter)?.then(|| "its headers name no topic, partition and offset".into()));
         };
-        let found = match self.originals.read_from(&partition, offset).await {
-            Err(Failure::Client(error)) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
-                return self.skip(&letter, &format!("partition {partition} does not exist"));
-            }
-            found => found?,
+        let (mut record, problem) = match self.original(letter, &partition, offset).await? {
+            Original::Committed(record) => (record, None),
+            Original::Uncommitted(record) => (record, Some("its transaction was aborted, or is still open".into())),
+            Original::Gone if has_copy(letter) => (letter.clone(), None),
+            // Its null value would delete a key, and no filter can tell whether the original was wanted.
+            Original::Gone => return Ok(Some(format!("it has no copy, and offset {offset} of {partition} is gone"))),
+            Original::NoPartition => return Ok(Some(format!("partition {partition} does not exist"))),
         };
-        let has_copy = letter.key.is_some() || letter.value.is_some();
+        record.headers.extend(letter.headers.iter().filter(|(name, _)| name.starts_with(HEADER_PREFIX)).cloned());
+        if !self.is_selected(&record)? {
+            return Ok(None);
+        } else if problem.is_some() {
+            return Ok(problem);
+        } else if !self.args.overwrite_keys && self.may_be_compacted(&partition.topic).await? {
+            return Ok(Some(format!(
+                "it could replace a newer record, because {} is compacted or may not be described; to allow that, pass \
+                 --overwrite-keys",
+                partition.topic
+            )));
+        }
+        let FetchedRecord { key, value, mut headers, .. } = record;
+        headers.retain(|(name, _)| !name.starts_with(HEADER_PREFIX));
+        // With its old timestamp, the record could expire before anyone reads it.
+        self.add(partition, OutgoingRecord { key, value, headers, timestamp_ms: now_ms() }).await
+    }
+
+    async fn original(
+        &mut self,
+        letter: &FetchedRecord,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<Original, Failure> {
         // The topic may have been created again, with other records at the same offsets.
-        let is_original = |found: &FetchedRecord| match has_copy {
+        let is_original = |found: &FetchedRecord| match has_copy(letter) {
+            _ if found.offset != offset => false,
             true => (&found.key, &found.value) == (&letter.key, &letter.value),
             false => found.timestamp_ms <= letter.timestamp_ms,
         };
-        let FetchedRecord { key, value, mut headers, .. } = match found.filter(|found| found.offset == offset) {
-            Some(found) if is_original(&found) => found,
-            _ if has_copy => letter,
-            // Its null value would delete a key.
-            _ => return self.skip(&letter, &format!("it has no copy, and offset {offset} of {partition} is gone")),
-        };
-        headers.retain(|(name, _)| !name.starts_with(HEADER_PREFIX));
-        let parts = [&key, &value].into_iter().chain(headers.iter().map(|(_, value)| value));
-        self.pending_bytes += RECORD_OVERHEAD_BYTES + parts.flatten().map(|bytes| bytes.len()).sum::<usize>();
-        // With its old timestamp, the record could expire before anyone reads it.
-        self.pending.entry(partition).or_default().push(OutgoingRecord { key, value, headers, timestamp_ms: now_ms() });
-        if self.pending_bytes >= BATCH_BYTES { self.send().await } else { Ok(()) }
-    }
-
-    fn skip(&mut self, letter: &FetchedRecord, reason: &str) -> Outcome {
-        self.report.skipped += 1;
-        if self.report.skipped <= WARNINGS_MAX {
-            eprintln!("skipped offset {} of {}-{}: {reason}", letter.offset, letter.topic, letter.partition);
+        match self.committed.read_from(partition, offset).await {
+            Ok(Some(found)) if is_original(&found) => return Ok(Original::Committed(found)),
+            Err(Failure::Client(error)) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                return Ok(Original::NoPartition);
+            }
+            other => drop(other?),
         }
-        Ok(())
+        let found = self.uncommitted.read_from(partition, offset).await?;
+        Ok(found.filter(is_original).map_or(Original::Gone, Original::Uncommitted))
     }
 
-    async fn send(&mut self) -> Outcome {
+    fn is_selected(&mut self, record: &FetchedRecord) -> Result<bool, Failure> {
+        let Some(filter) = &self.args.filter else { return Ok(true) };
+        Ok(filter.matches(&filter_input(self.decoder.decoded(record, LogicalScope::All)?.as_ref().unwrap_or(record))))
+    }
+
+    async fn may_be_compacted(&mut self, topic: &Arc<str>) -> Result<bool, ClientError> {
+        if !self.may_be_compacted.contains_key(topic) {
+            let policy = configs::of_topic(self.cluster, topic).await?.and_then(|mut all| all.remove("cleanup.policy"));
+            self.may_be_compacted.insert(Arc::clone(topic), policy.is_none_or(|policy| policy.contains("compact")));
+        }
+        Ok(self.may_be_compacted[topic])
+    }
+
+    /// Returns the reason if the topic refuses a large record.
+    async fn add(&mut self, partition: TopicPartition, record: OutgoingRecord) -> Result<Option<String>, Failure> {
+        let parts = [&record.key, &record.value].into_iter().chain(record.headers.iter().map(|(_, value)| value));
+        let size_bytes = RECORD_OVERHEAD_BYTES + parts.flatten().map(|bytes| bytes.len()).sum::<usize>();
+        if size_bytes >= LARGE_RECORD_BYTES {
+            self.flush().await?;
+            return Ok((self.send(&partition, &[record]).await? > 0).then(|| too_large(&partition)));
+        }
+        self.pending_bytes += size_bytes;
+        self.pending.entry(partition).or_default().push(record);
+        if self.pending_bytes >= BATCH_BYTES {
+            self.flush().await?;
+        }
+        Ok(None)
+    }
+
+    async fn flush(&mut self) -> Outcome {
         self.pending_bytes = 0;
         for (partition, records) in std::mem::take(&mut self.pending) {
-            if let Some(producer) = &mut self.producer {
-                producer.send(&partition.topic, partition.partition, &records).await?;
+            let refused = self.send(&partition, &records).await?;
+            if refused > 0 {
+                self.skip(refused, &format!("{refused} of the records: {}", too_large(&partition)));
             }
-            *self.report.replayed.entry(partition.topic.to_string()).or_default() += records.len() as u64;
         }
         Ok(())
     }
+
+    /// Returns the number of records that were too large.
+    async fn send(&mut self, partition: &TopicPartition, records: &[OutgoingRecord]) -> Result<usize, ClientError> {
+        let mut refused = 0;
+        if let Some(producer) = &mut self.producer {
+            match producer.send(&partition.topic, partition.partition, records).await {
+                Err(error) if error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
+                    refused = 1 + producer.drain_rejections().count();
+                }
+                sent => drop(sent?),
+            }
+        }
+        *self.report.replayed.entry(partition.topic.to_string()).or_default() += records.len() - refused;
+        Ok(refused)
+    }
+
+    fn skip(&mut self, count: usize, description: &str) {
+        if self.report.skipped < WARNINGS_MAX {
+            eprintln!("skipped {description}");
+        }
+        self.report.skipped += count;
+    }
+}
+
+fn too_large(partition: &TopicPartition) -> String {
+    format!("too large for the max.message.bytes of {}; raise that, or pass --compression", partition.topic)
+}
+
+fn has_copy(letter: &FetchedRecord) -> bool {
+    letter.key.is_some() || letter.value.is_some()
 }
 
 /// The partition and offset that a dead-letter record came from.
@@ -195,8 +296,8 @@ struct Cursor {
 }
 
 impl Cursor {
-    fn new(cluster: &Cluster) -> Cursor {
-        Cursor { cluster: cluster.clone(), consumer: Consumer::new(cluster), position: None }
+    fn new(cluster: &Cluster, isolation: Isolation) -> Cursor {
+        Cursor { cluster: cluster.clone(), consumer: Consumer::new(cluster).isolation(isolation), position: None }
     }
 
     /// Returns the first record at or after `offset`, if there is one.

@@ -5,12 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::{
     AcknowledgeType, Acks, Cluster, Consumer, FetchedRecord, OutgoingRecord, Producer, StartOffset, TopicPartition,
+    TransactionalProducer,
 };
 use protocol::records::Codec;
 use serde_json::json;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
-use test_support::topics::{create_topic, record};
+use test_support::topics::{create_topic, now_ms, record};
 
 use crate::share_groups::{configure, deliveries, describe, join, run, start, start_with, take, until_equal};
 use crate::share_member::Member;
@@ -205,12 +206,13 @@ async fn replay_prefers_the_original_then_the_copy_and_invents_no_tombstone() {
         let count = async || run(&broker, "consume dlq.jobs -e").unwrap().lines().count();
         until_equal(if copies { 5 } else { 2 }, count).await;
     }
+    // The filter sees the originals, although the queue has neither this value nor this header.
+    let report = run(&broker, "replay dlq.jobs --dry-run --filter value==3||headers.trace -o json").unwrap();
+    let expected = json!({"dry_run": true, "replayed": {"jobs": 2}, "skipped": 0, "complete": true});
+    assert_eq!(serde_json::from_str(&report).ok(), Some(expected));
     run(&broker, "topic purge jobs --partition 0 --before 2").unwrap();
     let replayed = || run(&broker, "consume jobs -e --offset 5 --format %s(%h)").unwrap();
 
-    let report = run(&broker, "replay dlq.jobs --dry-run --filter value>0 -o json").unwrap();
-    let expected = json!({"dry_run": true, "replayed": {"jobs": 3}, "skipped": 0, "complete": true});
-    assert_eq!((serde_json::from_str(&report).ok(), replayed()), (Some(expected), String::new()));
     let error = run(&broker, "replay dlq.jobs").unwrap_err();
     assert!(error.contains("offset 0 of jobs-0 is gone") && error.contains("skipped 1 of"), "{error}");
     assert_eq!(replayed(), "3()1()2()4(trace=t)");
@@ -218,4 +220,28 @@ async fn replay_prefers_the_original_then_the_copy_and_invents_no_tombstone() {
     assert!(run(&broker, "replay jobs").unwrap_err().contains("its headers name no topic"));
     run(&broker, "topic delete jobs").unwrap();
     assert!(run(&broker, "replay dlq.jobs").unwrap_err().contains("partition jobs-0 does not exist"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replay_skips_what_is_aborted_or_too_large_or_would_replace_a_key() {
+    let (broker, cluster) = start(0).await;
+    let keyed = |value: &str| OutgoingRecord { key: Some("k".into()), timestamp_ms: now_ms(), ..record(value) };
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::Zstd);
+    producer.send("jobs", 0, &[keyed("first"), keyed(&"x".repeat(2 << 20)), keyed("last")]).await.unwrap();
+    let mut transactional = TransactionalProducer::new(&cluster, Codec::None, "t", DEADLINE).await.unwrap();
+    transactional.send("jobs", 0, &[keyed("aborted")]).await.unwrap();
+    transactional.end(false).await.unwrap();
+    create_topic(&cluster, QUEUE, 1, &[ENABLED]).await;
+    configure(&broker, USE_QUEUE);
+    let mut consumer = join(&cluster).await;
+    take(&mut consumer, 4).await.iter().for_each(|record| consumer.acknowledge(record, AcknowledgeType::Reject));
+    consumer.close().await.unwrap();
+    assert_eq!(finished_queue(&broker).await.len(), 4);
+
+    let error = run(&broker, "replay dlq.jobs").unwrap_err();
+    assert!(error.contains("offset 1 of dlq.jobs-0: too large") && error.contains("was aborted"), "{error}");
+    run(&broker, "config set --topic jobs cleanup.policy=compact").unwrap();
+    assert!(run(&broker, "replay dlq.jobs").unwrap_err().contains("--overwrite-keys"));
+    run(&broker, "replay dlq.jobs --overwrite-keys -z zstd --filter headers['__dlq.errors.offset']==1").unwrap();
+    assert_eq!(run(&broker, "consume jobs -e --offset 5 --format %S,").unwrap(), "5,4,2097152,");
 }

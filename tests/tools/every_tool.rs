@@ -189,7 +189,7 @@ fn produced_records_are_consumed_with_every_codec_and_acks() {
     assert!(error.contains("OFFSET_OUT_OF_RANGE"), "{error}");
 
     let error = broker.run_failing(&["produce", "t", "-k", ":"], "k:v\nno key\n");
-    assert_eq!(error, "ottla: line 2 does not contain the key separator \":\"\n");
+    assert_eq!(error, "ottla: line 2 does not contain the key separator \":\"\n  the lines before it were produced\n");
     broker.run_failing(&["produce", "t", "--partition", "9"], "x\n");
     broker.run_failing(&["consume", "nowhere"], "");
 }

@@ -40,6 +40,7 @@ fn other_json_is_refused_instead_of_becoming_a_tombstone() {
         ("[null,null,0,0,null,null,[],null,null]", "expected a JSON object"),
         (r#"{"value":"abc","value_encoding":"hex"}"#, "pairs of hexadecimal digits"),
         (r#"{"value":"7","value_encoding":"json"}"#, "--registry none"),
+        (r#"{"value":"v","partition":0,"timestamp_ms":1}"#, "would expire at once"),
         (r#"{"value":"v"}"#, "names no partition"),
         (r#"{"value":"v","partition":1}"#, "but the topic has 1"),
     ] {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection};
+use protocol::ErrorCode;
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -145,4 +146,15 @@ pub(crate) async fn topic_overrides(
     let described = describe(cluster, ResourceType::Topic, name).await?;
     let overrides = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
     Ok(overrides.map(|config| (config.name, config.value)).collect())
+}
+
+/// Returns the effective settings of a topic, or `None` if the user may not describe them.
+pub(crate) async fn of_topic(cluster: &Cluster, topic: &str) -> Result<Option<BTreeMap<String, String>>, ClientError> {
+    match describe(cluster, ResourceType::Topic, topic).await {
+        Ok(result) => {
+            Ok(Some(result.configs.into_iter().filter_map(|config| Some((config.name, config.value?))).collect()))
+        }
+        Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
