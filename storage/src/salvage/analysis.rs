@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use super::epochs::{self, EpochRun};
 use super::{PartitionPlan, SetAside};
 use crate::disk::Disk;
 use crate::error::StorageError;
@@ -38,6 +39,7 @@ pub(super) struct SegmentFile {
     pub(super) skipped_bytes: u64,
     /// The position at which the intact batches end.
     pub(super) intact_bytes: u64,
+    pub(super) epochs: Vec<EpochRun>,
     /// The offset after the last intact batch.
     end_offset: i64,
     /// Why the bytes after the intact batches are invalid.
@@ -131,6 +133,7 @@ impl SegmentFile {
         let (mut end_offset, mut is_compacted) = (base_offset, name.ends_with(SWAP_SUFFIX));
         // The state before the last batch, if that follows a gap and may have too high a base offset.
         let (mut before_gap, mut is_moved) = (None, false);
+        let mut epochs = Vec::new();
         let scan_end = scan(&*file, &path, skipped_bytes..bytes, true, |batch, position| {
             let (first, last) = (batch.base_offset(), batch.last_offset());
             if first < end_offset || last < first || last - base_offset > i64::from(i32::MAX) {
@@ -142,6 +145,7 @@ impl SegmentFile {
             is_moved = before_gap.is_some() && !is_compacted && known_ends.contains(&end_without_gap);
             is_compacted |= i64::from(batch.record_count()) < batch.next_offset() - end_offset;
             end_offset = batch.next_offset();
+            epochs::add_batch(&mut epochs, batch.partition_leader_epoch(), position);
             Ok(())
         })?;
         let (name, mut intact_bytes, mut tail_error) = (name.to_owned(), scan_end.position, scan_end.invalid);
@@ -149,7 +153,17 @@ impl SegmentFile {
             (intact_bytes, end_offset, is_compacted) = before;
             tail_error = Some(format!("the batch after offset {} has a wrong base offset", end_offset - 1));
         }
-        Ok(SegmentFile { name, base_offset, bytes, skipped_bytes, intact_bytes, end_offset, tail_error, is_compacted })
+        Ok(SegmentFile {
+            name,
+            base_offset,
+            bytes,
+            skipped_bytes,
+            intact_bytes,
+            epochs,
+            end_offset,
+            tail_error,
+            is_compacted,
+        })
     }
 
     /// If the first damage is among deleted records, which no scrubber checks, returns the base offset and the position of

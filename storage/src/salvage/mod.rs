@@ -8,6 +8,7 @@
 //! No broker may use the directory. These functions do not lock it, so that the caller can hold the lock for other work too.
 
 mod analysis;
+mod epochs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -101,6 +102,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
         let mut analysis = PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?;
         if !analysis.names.is_empty() {
             let dir = data_dir.join(analysis.plan.partition.to_string());
+            epochs::correct(disk, &dir, &analysis.kept)?;
             remove_derived_files(disk, &dir, &analysis)?;
             analysis.plan.set_aside_dir = move_aside(disk, data_dir, &dir, &analysis.plan)?;
             analysis.kept.iter().try_for_each(|segment| finalize_segment(disk, &dir, segment))?;

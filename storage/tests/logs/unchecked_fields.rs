@@ -272,6 +272,26 @@ fn a_damaged_copy_yields_no_batch_with_a_wrong_base_offset() {
 }
 
 #[test]
+fn offline_salvage_puts_a_wrong_epoch_back_in_order() {
+    for (batch, bit) in (0..BATCHES).flat_map(|batch| [0, 1, 2, 6, 14, 30, 31].map(|bit| (batch, bit))) {
+        let fixture = Fixture::new(10, false);
+        fixture.flip(batch, 15 - u64::from(bit / 8), bit % 8);
+        let (Fixture { dir, log, path, .. }, disk) = (fixture, FaultyDisk::default());
+        drop((dir, log));
+        salvage::apply(&disk, path.path()).unwrap();
+        let log = open_dir(&disk, path.path()).open_log(&partition(0), topic_id(1), config()).unwrap();
+        let (case, bytes) = (format!("batch {batch}, bit {bit}"), read_all(&log, 0));
+        assert!(scrub(&log).is_empty() && log.last_epoch() < 1000, "{case}");
+        assert_eq!(batches(&bytes).count() as u64, BATCHES, "{case}");
+        // The leader's test of a follower that has copied this batch.
+        for copied in batches(&bytes).map(Result::unwrap) {
+            let (epoch, end) = log.end_offset_for_epoch(copied.partition_leader_epoch()).unwrap();
+            assert!(epoch == copied.partition_leader_epoch() && end >= copied.next_offset(), "{case}");
+        }
+    }
+}
+
+#[test]
 fn offline_salvage_keeps_no_batch_with_a_wrong_base_offset() {
     for (batch, bit) in (0..BATCHES).flat_map(|batch| (0..7).map(move |bit| (batch, bit))) {
         let fixture = Fixture::new(10, false);
