@@ -88,20 +88,19 @@ fn write_all(directory: &Path, pattern: WritePattern, warmup: Duration, duration
 fn write_file(path: &Path, pattern: WritePattern, from: Instant, until: Instant) -> io::Result<u64> {
     let mut file = File::create(path)?;
     let batch = vec![b'x'; pattern.batch_bytes];
-    let mut written = 0;
-    loop {
+    let (mut written, mut started) = (0, Instant::now().min(from));
+    while started < until {
         for _ in 0..pattern.batches_per_flush {
             file.write_all(&batch)?;
         }
         file.sync_data()?;
         let now = Instant::now();
-        if now >= until {
-            return Ok(written);
-        }
-        if now >= from {
-            written += (pattern.batches_per_flush * pattern.batch_bytes) as u64;
-        }
+        // A flush counts by the share of its time that was measured, so that a single slow one does not count as nothing.
+        let share = now.min(until).saturating_duration_since(started.max(from)).div_duration_f64(now - started);
+        written += ((pattern.batches_per_flush * pattern.batch_bytes) as f64 * share).ceil() as u64;
+        started = now;
     }
+    Ok(written)
 }
 
 #[cfg(test)]
