@@ -12,7 +12,7 @@
 
 use std::path::Path;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use super::PartitionLog;
 use crate::error::StorageError;
@@ -33,9 +33,15 @@ pub(crate) struct UnsyncedNames {
     /// Incremented before and after each sync, so it is odd while one is running. A sync resets `level` before its
     /// fsyncs complete, so `level` alone cannot show that everything is durable.
     sync_sequence: AtomicU64,
+    /// Whether the first flush that succeeds must also flush the log's entry in the partition inventory.
+    needs_inventory_flush: AtomicBool,
 }
 
 impl UnsyncedNames {
+    pub(crate) fn require_inventory_flush(&self) {
+        self.needs_inventory_flush.store(true, Ordering::SeqCst);
+    }
+
     /// Records that the next flush must perform the fsyncs of `level` (`FILES` or `DIRECTORY`). Call this after
     /// creating the files, and before publishing anything that depends on them.
     pub(crate) fn mark(&self, level: u8) {
@@ -104,7 +110,21 @@ impl PartitionLog {
             let entry = InventoryEntry { topic_id: self.topic_id, epochs_checksum };
             self.shared.inventory.record(&*self.shared.disk, &self.partition, entry);
         }
-        synced
+        synced.and_then(|()| self.flush_inventory_entry())
+    }
+
+    fn flush_inventory_entry(&self) -> Result<(), StorageError> {
+        let (is_needed, shared) = (&self.unsynced_names.needs_inventory_flush, &self.shared);
+        if is_needed.load(Ordering::SeqCst)
+            && shared.inventory.get(&self.partition).is_some_and(|entry| entry.topic_id == self.topic_id)
+        {
+            shared
+                .inventory
+                .flush(&*shared.disk, &shared.checkpoints)
+                .inspect_err(|_| self.unsynced_names.mark(FILES))?;
+            is_needed.store(false, Ordering::SeqCst);
+        }
+        Ok(())
     }
 
     /// Fsyncs `partition.metadata`, the partition directory and the log directory, as far as `level` requires. This

@@ -135,7 +135,7 @@ pub struct PartitionLog {
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
     /// The leader epoch cache. Its lock is held only briefly, and the next flush persists changes.
     epochs: Mutex<LeaderEpochs>,
-    unsynced_names: UnsyncedNames,
+    pub(crate) unsynced_names: UnsyncedNames,
     writer: Mutex<WriterState>,
     /// The transactions that hold back the last stable offset.
     unstable_txns: Mutex<UnstableTxns>,

@@ -324,9 +324,17 @@ impl LogDir {
         if recovered.has_dir {
             let entry = InventoryEntry { topic_id, epochs_checksum: recovered.epochs.checksum() };
             self.shared.inventory.record(disk, partition, entry);
+            if is_replicated && recovery_point == 0 && recovered.log_end_offset > 0 {
+                // The last process may have been killed before it flushed the entry. A full disk must not keep the log closed.
+                let _ = self.shared.inventory.flush(disk, &self.shared.checkpoints);
+            }
         }
-        let shared = Arc::clone(&self.shared);
-        Ok(PartitionLog::new(shared, partition.clone(), topic_id, dir, config, recovered))
+        let is_new_replica = is_replicated && recovered.log_end_offset == 0;
+        let log = PartitionLog::new(Arc::clone(&self.shared), partition.clone(), topic_id, dir, config, recovered);
+        if is_new_replica {
+            log.unsynced_names.require_inventory_flush();
+        }
+        Ok(log)
     }
 
     fn needs_recovery(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {

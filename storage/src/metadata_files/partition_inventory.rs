@@ -6,6 +6,8 @@
 //!
 //! A change is appended as a line without an fsync, which survives a process crash and adds no latency. The next
 //! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
+//! Only a replica's first line is flushed with its first records, because a replica that has lost its directory unnoticed would
+//! vouch for an empty log in an election.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -38,12 +40,17 @@ const REMOVED: InventoryEntry = InventoryEntry { topic_id: Uuid::ZERO, epochs_ch
 pub(crate) struct Inventory {
     path: PathBuf,
     state: Mutex<InventoryState>,
+    /// How many changes are durable, or `None` while the file's name may not be. Held during a flush.
+    flushed_changes: Mutex<Option<u64>>,
 }
 
 #[derive(Debug)]
 struct InventoryState {
     entries: BTreeMap<TopicPartition, InventoryEntry>,
     is_saved: bool,
+    change_count: u64,
+    /// Whether an append has failed since the file was last rewritten.
+    lacks_lines: bool,
 }
 
 impl Inventory {
@@ -53,7 +60,8 @@ impl Inventory {
         let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
         let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
         let is_saved = render(&entries).as_bytes() == content;
-        Ok(Inventory { path, state: Mutex::new(InventoryState { entries, is_saved }) })
+        let state = Mutex::new(InventoryState { entries, is_saved, change_count: 0, lacks_lines: false });
+        Ok(Inventory { path, state, flushed_changes: Mutex::default() })
     }
 
     /// Durably removes the file, if there is one.
@@ -84,13 +92,35 @@ impl Inventory {
         if state.entries.insert(partition.clone(), entry) == Some(entry) {
             return;
         }
-        state.is_saved = false;
+        (state.is_saved, state.change_count) = (false, state.change_count + 1);
         // The leading newline terminates any partial line that a crash left.
         let line = format!("\n{}", render_line(partition, entry));
         let appended = disk.open(&self.path, true).and_then(|file| file.write_at(line.as_bytes(), file.len()?));
         if let Err(error) = appended {
             debug!(%partition, %error, "cannot append to the partition inventory; the next checkpoint rewrites it");
+            state.lacks_lines = true;
         }
+    }
+
+    /// Makes the changes so far durable. Concurrent callers share one fsync.
+    pub(crate) fn flush(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
+        let wanted = lock(&self.state).change_count;
+        let mut flushed = lock(&self.flushed_changes);
+        if *flushed >= Some(wanted) {
+            return Ok(());
+        }
+        let state = lock(&self.state);
+        let (change_count, lacks_lines) = (state.change_count, state.lacks_lines);
+        drop(state);
+        if lacks_lines {
+            self.save(disk, checkpoints)?;
+        }
+        disk.open(&self.path, true).and_then(|file| file.sync()).map_err(StorageError::io("flush", &self.path))?;
+        if let Some(dir) = self.path.parent().filter(|_| flushed.is_none()) {
+            disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
+        }
+        *flushed = Some(change_count);
+        Ok(())
     }
 
     /// Records that a partition is no longer expected to have a directory: the broker has removed the directory, or has
@@ -110,7 +140,7 @@ impl Inventory {
             state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_have_entry(partition));
             let text = render(&state.entries);
             write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
-            state.is_saved = true;
+            (state.is_saved, state.lacks_lines) = (true, false);
         }
         Ok(())
     }

@@ -47,6 +47,26 @@ fn segment(base_offset: i64) -> PathBuf {
 }
 
 #[test]
+fn directory_of_a_new_replica_is_missed_after_a_power_loss_before_any_checkpoint() {
+    for seed in 0..50 {
+        let disk = SimDisk::default();
+        let dir = open_dir(&disk);
+        let log = open(&dir, true).unwrap();
+        append(&log);
+        if seed % 2 == 0 {
+            log.flush().unwrap();
+        } else {
+            // Recovery flushes what a killed process has left.
+            disk.end_process();
+            assert_eq!(open(&open_dir(&disk), true).unwrap().log_end_offset(), 1);
+        }
+        disk.restart(&mut Rng::with_seed(seed));
+        disk.rename(Path::new("/data/orders-0"), Path::new("/data/elsewhere")).unwrap();
+        assert!(open_dir(&disk).is_missing(&partition(0), topic_id(1)), "seed {seed}");
+    }
+}
+
+#[test]
 fn manifest_survives_a_power_loss_after_a_clean_shutdown() {
     for seed in 0..50 {
         let start_offset = [0, SEGMENTS][seed as usize % 2];
