@@ -80,10 +80,10 @@ impl Pending {
         let _hold = interrupt(world, node, !is_replaced && damage != Damage::EmptyDisk).await;
         // Only a checkpoint shows that whole batches are missing, and a crash may come before it (ARCHITECTURE.md).
         let has_records = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "log") || path.is_dir();
-        if damage == Damage::OldFile
-            && node.process().exit() != Some(Exit::Code(0))
-            && node.machine.tamper(|| targets.iter().any(has_records))
-        {
+        // A broker that is stopped before it is ready writes none either.
+        let has_checkpoint =
+            node.process().exit() == Some(Exit::Code(0)) && node.process().output().contains(" INFO ready ");
+        if damage == Damage::OldFile && !has_checkpoint && node.machine.tamper(|| targets.iter().any(has_records)) {
             return;
         }
         if !is_replaced && targets.is_empty() {
