@@ -34,12 +34,17 @@ fn main() -> ExitCode {
     broker::set_allocator_purge(purge_allocator);
     match cli::parse() {
         Invocation::Broker { config, set } => broker::run(ConfigInput::from_process(set, config)),
-        Invocation::Healthcheck { address, config } => {
-            broker::healthcheck(address.as_deref(), &ConfigInput::from_process(Vec::new(), config))
+        Invocation::Healthcheck { address, config, is_json } => {
+            let code = broker::healthcheck(address.as_deref(), &ConfigInput::from_process(Vec::new(), config));
+            if is_json {
+                cli::print_lines(&[&format!("{{\"healthy\": {}}}", code == ExitCode::SUCCESS)]);
+            }
+            code
         }
         Invocation::Native(tool) => cli::run(tool, broker_settings, broker::config::check_setting),
         Invocation::KafkaTool(call) => cli::run_kafka_tool(&call, broker_settings),
         Invocation::Completion(shell) => cli::print_completion(shell),
+        Invocation::CompletionNames(words) => cli::print_completion_names(&words),
         Invocation::KafkaToolNames(names) => cli::print_lines(&names),
     }
 }

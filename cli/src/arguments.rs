@@ -11,6 +11,7 @@ use client::Acks;
 use crate::acl::AclCommand;
 use crate::backup::BackupCommand;
 use crate::cert::CertCommand;
+use crate::completion;
 use crate::config::ConfigCommand;
 use crate::connection_settings::CONFIG_VARIABLE;
 use crate::connector::ConnectorArgs;
@@ -29,7 +30,7 @@ use crate::recover::RecoverArgs;
 use crate::replay::ReplayArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
-use crate::terminal_output::OutputArgs;
+use crate::terminal_output::{Format, OutputArgs};
 use crate::topic::TopicCommand;
 use crate::user::UserCommand;
 use crate::value_parsers::key_value;
@@ -39,7 +40,7 @@ const JOIN_KEY: &str = "ottla.join";
 /// The setting that `--cluster` sets.
 const CLUSTER_KEY: &str = "controller.quorum.bootstrap.servers";
 /// The environment variable that supplies the bootstrap servers.
-const BOOTSTRAP_VARIABLE: &str = "OTTLA_BOOTSTRAP_SERVER";
+pub(crate) const BOOTSTRAP_VARIABLE: &str = "OTTLA_BOOTSTRAP_SERVER";
 
 /// The action selected by the command line.
 #[derive(Debug)]
@@ -57,6 +58,8 @@ pub enum Invocation {
         address: Option<String>,
         /// The broker's configuration file.
         config: Option<PathBuf>,
+        /// Whether to print the result as JSON too.
+        is_json: bool,
     },
     /// Run a native subcommand.
     Native(NativeInvocation),
@@ -64,6 +67,8 @@ pub enum Invocation {
     KafkaTool(KafkaToolCall),
     /// Print the completion script for this shell.
     Completion(Shell),
+    /// Print the topics or groups that complete the last of these arguments.
+    CompletionNames(Vec<String>),
     /// Print the names of the Kafka-compatible tools, one per line.
     KafkaToolNames(Vec<&'static str>),
 }
@@ -115,6 +120,11 @@ pub fn parse() -> Invocation {
 /// Like [`parse`], for these arguments, of which the first is the program's name.
 pub fn parse_from(arguments: Vec<OsString>) -> Invocation {
     let args: Vec<String> = arguments.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if let [_, command, words @ ..] = &args[..]
+        && command == completion::NAMES_COMMAND
+    {
+        return Invocation::CompletionNames(words.to_vec());
+    }
     if let Some(call) = kafka_tools::select(&args) {
         return match kafka_tools::launch_broker(&call) {
             Some(BrokerLaunch::Foreground { config, overrides }) => {
@@ -208,6 +218,8 @@ enum Command {
         /// The broker's server.properties file
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Show and change the configuration of topics, brokers and groups
     #[command(subcommand)]
@@ -248,7 +260,8 @@ enum Command {
     Convert(ConvertCommand),
     /// Print a shell completion script
     ///
-    /// To enable completion in the current shell, run `source <(ottla completion bash)`.
+    /// To enable completion in the current shell, run `source <(ottla completion bash)`. Bash, zsh and fish also complete
+    /// the names of topics and groups.
     Completion {
         /// The shell to generate the script for
         shell: Shell,
@@ -286,6 +299,7 @@ impl CommandLine {
         let CommandLine { broker: outer, bootstrap, command_config, profile, list_kafka_tools, list_faces, command } =
             self;
         let environment = |name| environment(name).filter(|value| !value.is_empty() && profile.is_none());
+        let address = bootstrap.clone().or_else(|| environment(BOOTSTRAP_VARIABLE));
         if list_kafka_tools || list_faces {
             return Ok(Invocation::KafkaToolNames(kafka_tools::names().collect()));
         }
@@ -308,9 +322,9 @@ impl CommandLine {
                 return Err(conflict("--profile cannot be used with --command-config"));
             }
             Command::Broker(inner) => return Ok(outer.merge(inner)),
-            Command::Healthcheck { config } => {
-                let address = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
-                return Ok(Invocation::Healthcheck { address, config: config.or(outer.config) });
+            Command::Healthcheck { config, output } => {
+                let (config, is_json) = (config.or(outer.config), output.output == Format::Json);
+                return Ok(Invocation::Healthcheck { address, config, is_json });
             }
             _ if outer.config.is_some() || !outer.set.is_empty() || outer.cluster.is_some() || outer.join.is_some() => {
                 return Err(conflict(
@@ -349,9 +363,8 @@ impl CommandLine {
             Command::Log(subcommand) => NativeCommand::Log(subcommand),
             Command::Perf(subcommand) => NativeCommand::Perf(Box::new(subcommand)),
         };
-        let bootstrap = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
         let config = command_config.or_else(|| environment(CONFIG_VARIABLE).map(PathBuf::from));
-        Ok(Invocation::Native(NativeInvocation { bootstrap, config, profile, subcommand }))
+        Ok(Invocation::Native(NativeInvocation { bootstrap: address, config, profile, subcommand }))
     }
 }
 
@@ -368,13 +381,6 @@ impl BrokerArgs {
 /// Returns the clap command definition, with examples attached.
 pub(crate) fn command_definition() -> clap::Command {
     crate::examples::attach(CommandLine::command(), "ottla")
-}
-
-/// Generates the completion script for a shell.
-pub(crate) fn completion(shell: Shell) -> Vec<u8> {
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut command_definition(), "ottla", &mut script);
-    script
 }
 
 #[cfg(test)]
@@ -427,9 +433,23 @@ mod tests {
     }
 
     #[test]
+    fn every_command_with_a_result_can_print_json() {
+        let mut commands = vec![CommandLine::command()];
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            let has_json = |argument: &clap::Arg| {
+                argument.get_short() == Some('o')
+                    && argument.get_possible_values().iter().any(|value| value.matches("json", false))
+            };
+            let has_no_result = command.has_subcommands() || ["broker", "completion"].contains(&command.get_name());
+            assert!(has_no_result || command.get_arguments().any(has_json), "{}", command.get_name());
+        }
+    }
+
+    #[test]
     fn completion_includes_every_subcommand() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-            let script = String::from_utf8(completion(shell)).unwrap();
+            let script = completion::script(shell);
             for command in CommandLine::command().get_subcommands() {
                 assert!(script.contains(command.get_name()), "{shell}: {}", command.get_name());
             }
@@ -439,7 +459,7 @@ mod tests {
     #[test]
     fn healthcheck_address_comes_from_option_environment_or_config() {
         let parsed = |args, environment| match parse(args, environment).unwrap() {
-            Invocation::Healthcheck { address, config } => (address, config),
+            Invocation::Healthcheck { address, config, .. } => (address, config),
             other => panic!("{args}: {other:?}"),
         };
         assert_eq!(parsed("healthcheck", None), (None, None));

@@ -3,7 +3,7 @@
 //! Each certificate is written in three forms: a `.pem` file with the key and chain, for Kafka's PEM keystores;
 //! separate `.crt` and `.key` files, for librdkafka and most other clients; and a `.p12` file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::net::IpAddr;
@@ -16,7 +16,7 @@ use security::{CertificateAuthority, Secret};
 use crate::error::{Failure, Outcome};
 use crate::local_broker_config::BrokerSettingsLoader;
 use crate::small_file::read_text;
-use crate::terminal_output::print_text;
+use crate::terminal_output::{Format, OutputArgs, print_result, print_text};
 
 const CA_FILE_STEM: &str = "ca";
 const CA_NAME: &str = "Ottla CA";
@@ -82,6 +82,15 @@ struct CertArgs {
     /// Replace an existing certificate
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+impl CertArgs {
+    /// Prints text for a person, unless the output is JSON.
+    fn tell(&self, text: &str) -> Outcome {
+        if self.output.output == Format::Table { print_text(text) } else { Ok(()) }
+    }
 }
 
 pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettingsLoader) -> Outcome {
@@ -94,7 +103,7 @@ pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettingsLoader) -> O
             let common_name = names.first().cloned().unwrap_or_default();
             issue(&args.common, stem, &common_name, &names)?;
             let file = args.common.dir.join(stem).with_extension("pem");
-            print_text(&format!(
+            args.common.tell(&format!(
                 "valid for {}\n\nadd to the broker configuration:\n  ssl.keystore.type=PEM\n  \
                  ssl.keystore.location={}\n\n{}",
                 names.join(", "),
@@ -121,7 +130,7 @@ pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettingsLoader) -> O
             let password = Some(&*args.common.password).filter(|password| *password == P12_PASSWORD);
             // Recommend the `.p12` file for Java, because Java clients before 3.3 cannot load an unencrypted key from a
             // PEM file.
-            print_text(&format!(
+            args.common.tell(&format!(
                 "valid for User:CN={0}\n\nadd to the client configuration:\n  Java        \
                  ssl.keystore.type=PKCS12, ssl.keystore.location={1}.p12, ssl.keystore.password={2}\n  \
                  librdkafka  ssl.certificate.location={1}.crt, ssl.key.location={1}.key\n\n{3}",
@@ -167,14 +176,14 @@ fn host(listener: &str) -> Option<String> {
 }
 
 fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Outcome {
-    let CertArgs { dir, days, password, force } = args;
+    let CertArgs { dir, days, password, force, output } = args;
     let path = |extension: &str| dir.join(format!("{stem}.{extension}"));
     if !force && path("pem").exists() {
         let path = path("pem");
         return Err(Failure::Input(format!("{} already exists; use --force to replace it", path.display())));
     }
     fs::create_dir_all(dir).map_err(|error| Failure::Input(format!("{}: {error}", dir.display())))?;
-    let ca = load_or_create_ca(dir)?;
+    let ca = load_or_create_ca(args)?;
     let issued = ca.issue(common_name, names, *days).map_err(Failure::Input)?;
     let (chain, key) = (&issued.certificate_pem, issued.key_pem.reveal());
     let p12 = issued.pkcs12(&Secret::new(password)).map_err(Failure::Input)?;
@@ -183,12 +192,19 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     replace_file(&path("p12"), &p12, true)?;
     // The `.pem` file is written last, so its presence means that the set is complete.
     replace_file(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
-    print_text(&format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
+    let files = ["pem", "crt", "key", "p12"].map(|extension| (extension, path(extension).display().to_string()));
+    let ca_file = dir.join("ca.crt").display().to_string();
+    let result = serde_json::json!({ "common_name": common_name, "names": names, "files": BTreeMap::from(files), "ca": ca_file });
+    print_result(
+        *output,
+        &result,
+        &format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()),
+    )
 }
 
-/// Loads the CA in `dir`, or creates one if there is none.
-fn load_or_create_ca(dir: &Path) -> Result<CertificateAuthority, Failure> {
-    let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
+/// Loads the CA in `--dir`, or creates one if there is none.
+fn load_or_create_ca(args: &CertArgs) -> Result<CertificateAuthority, Failure> {
+    let (certificate, key) = (args.dir.join("ca.crt"), args.dir.join("ca.key"));
     match (certificate.exists(), key.exists()) {
         (true, true) => {
             let key = Secret::new(read_text(&key)?);
@@ -199,7 +215,7 @@ fn load_or_create_ca(dir: &Path) -> Result<CertificateAuthority, Failure> {
             let ca = CertificateAuthority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
             replace_file(&key, ca.key_pem().reveal().as_bytes(), true)?;
             replace_file(&certificate, ca.certificate_pem().as_bytes(), false)?;
-            print_text(&format!(
+            args.tell(&format!(
                 "created a certificate authority (CA): {}; keep {} secret\n",
                 certificate.display(),
                 key.display()
@@ -248,7 +264,13 @@ mod tests {
     #[test]
     fn one_ca_signs_all_certificates_and_key_files_are_private() {
         let dir = tempfile::tempdir().unwrap();
-        let args = |force| CertArgs { dir: dir.path().join("new"), days: 30, password: "p".into(), force };
+        let args = |force| CertArgs {
+            dir: dir.path().join("new"),
+            days: 30,
+            password: "p".into(),
+            force,
+            output: OutputArgs { output: Format::Table },
+        };
         issue(&args(false), "alice", "alice", &[]).unwrap();
         let read = |name: &str| fs::read(dir.path().join("new").join(name)).unwrap();
         let ca_certificate = read("ca.crt");

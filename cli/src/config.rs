@@ -3,11 +3,12 @@
 use clap::{Args, Subcommand};
 use client::Cluster;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::error::Outcome;
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_text};
+use crate::terminal_output::{OutputArgs, print_as, print_result};
 use crate::value_parsers::config_entry;
 
 #[derive(Debug, Subcommand)]
@@ -41,6 +42,8 @@ pub(crate) struct ConfigSetArgs {
     /// Settings to change; durations and sizes accept units, such as 7d and 1GiB
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = config_entry)]
     pub(crate) settings: Vec<String>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -50,6 +53,8 @@ pub(crate) struct ConfigUnsetArgs {
     /// Settings to remove
     #[arg(required = true, value_name = "KEY")]
     pub(crate) names: Vec<String>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 /// The resource to configure.
@@ -83,15 +88,15 @@ struct Setting {
 pub(crate) async fn run(cluster: &Cluster, subcommand: &ConfigCommand) -> Outcome {
     match subcommand {
         ConfigCommand::Show(args) => show(cluster, args).await,
-        ConfigCommand::Set(ConfigSetArgs { entity, settings }) => {
+        ConfigCommand::Set(ConfigSetArgs { entity, settings, output }) => {
             let change = |text: &String| {
                 let (name, value) = text.split_once('=').unwrap_or((text, ""));
                 (name.trim().to_string(), Some(value.trim().to_string()))
             };
-            alter(cluster, entity, settings.iter().map(change).collect()).await
+            alter(cluster, entity, settings.iter().map(change).collect(), *output).await
         }
-        ConfigCommand::Unset(ConfigUnsetArgs { entity, names }) => {
-            alter(cluster, entity, names.iter().map(|name| (name.clone(), None)).collect()).await
+        ConfigCommand::Unset(ConfigUnsetArgs { entity, names, output }) => {
+            alter(cluster, entity, names.iter().map(|name| (name.clone(), None)).collect(), *output).await
         }
     }
 }
@@ -129,8 +134,10 @@ async fn show(cluster: &Cluster, args: &ConfigShowArgs) -> Outcome {
     })
 }
 
-async fn alter(cluster: &Cluster, entity: &EntityArgs, changes: Vec<Change>) -> Outcome {
+async fn alter(cluster: &Cluster, entity: &EntityArgs, changes: Vec<Change>, output: OutputArgs) -> Outcome {
     let (kind, name, description) = entity.resource();
+    // The values are left out, because they may be secrets.
+    let result = json!({ "changed": changes.iter().map(|(name, _)| name).collect::<Vec<_>>() });
     configs::alter(cluster, kind, name, changes, false).await?;
-    print_text(&format!("updated the configuration of {description}\n"))
+    print_result(output, &result, &format!("updated the configuration of {description}\n"))
 }

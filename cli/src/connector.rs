@@ -12,12 +12,12 @@ use security::escape::ShellOperand;
 use security::{ClientTls, TlsSettings};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_text};
+use crate::terminal_output::{OutputArgs, print_as, print_result};
 
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
 const URL_KEY: &str = "connect.url";
@@ -55,16 +55,22 @@ pub(crate) enum ConnectorCommand {
         /// Restart only this task
         #[arg(long, value_name = "N")]
         task: Option<u32>,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Pause a connector and its tasks
     Pause {
         /// Connector name
         name: String,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Resume a paused connector
     Resume {
         /// Connector name
         name: String,
+        #[command(flatten)]
+        output: OutputArgs,
     },
 }
 
@@ -115,24 +121,26 @@ pub(crate) fn run(args: &ConnectorArgs, properties: &Properties) -> Outcome {
             let status: Status = connect.get_json(&path(name, "status"))?;
             print_as(*output, &status, format_status)
         }
-        ConnectorCommand::Restart { name, task: None } => {
+        ConnectorCommand::Restart { name, task: None, output } => {
             connect.send("POST", &path(name, "restart?includeTasks=true"))?;
-            print_text(&format!("restarting connector {name}\n"))
+            print_result(*output, &json!({ "name": name }), &format!("restarting connector {name}\n"))
         }
-        ConnectorCommand::Restart { name, task: Some(task) } => {
+        ConnectorCommand::Restart { name, task: Some(task), output } => {
             connect.send("POST", &path(name, &format!("tasks/{task}/restart")))?;
-            print_text(&format!("restarting task {task} of connector {name}\n"))
+            let text = format!("restarting task {task} of connector {name}\n");
+            print_result(*output, &json!({ "name": name, "task": task }), &text)
         }
-        ConnectorCommand::Pause { name } => {
+        ConnectorCommand::Pause { name, output } => {
             connect.send("PUT", &path(name, "pause"))?;
-            print_text(&format!(
+            let text = format!(
                 "pausing connector {name}; to resume it, run `ottla connector resume {}`\n",
                 ShellOperand(name)
-            ))
+            );
+            print_result(*output, &json!({ "name": name }), &text)
         }
-        ConnectorCommand::Resume { name } => {
+        ConnectorCommand::Resume { name, output } => {
             connect.send("PUT", &path(name, "resume"))?;
-            print_text(&format!("resuming connector {name}\n"))
+            print_result(*output, &json!({ "name": name }), &format!("resuming connector {name}\n"))
         }
     }
 }

@@ -8,7 +8,7 @@ use security::escape;
 
 use crate::declaration_files;
 use crate::error::{Failure, Outcome};
-use crate::terminal_output::print_text;
+use crate::terminal_output::{OutputArgs, print_result};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConvertCommand {
@@ -26,6 +26,8 @@ pub(crate) struct StrimziArgs {
     /// The Kafka resource to convert, if the input has several
     #[arg(long, value_name = "[NAMESPACE/]NAME")]
     name: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(crate) fn run(ConvertCommand::Strimzi(args): &ConvertCommand, check_setting: SettingCheck) -> Outcome {
@@ -41,7 +43,9 @@ pub(crate) fn run(ConvertCommand::Strimzi(args): &ConvertCommand, check_setting:
         eprintln!("ottla: warning: {line}");
         text.push_str(&format!("# - {line}\n"));
     }
-    print_text(&(text + &conversion.values))
+    let omissions: Vec<String> = conversion.omissions.iter().map(ToString::to_string).collect();
+    let result = serde_json::json!({ "cluster": conversion.cluster_name, "values_yaml": conversion.values, "omissions": omissions });
+    print_result(args.output, &result, &(text + &conversion.values))
 }
 
 /// Escapes everything that would end a YAML comment. YAML 1.1 also ends a line at Unicode's line and paragraph separators.

@@ -4,10 +4,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use protocol::records::{Batch, BatchError, RecordSet};
+use client::{TopicPartition, to_fetched};
+use protocol::records::{Batch, BatchError, Record, RecordSet};
+use serde_json::{Value, json};
 
 use crate::error::{Failure, Outcome};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
+use crate::terminal_output::{Format, OutputArgs};
 
 /// The maximum number of bytes printed of a key or a value.
 const SHOWN_BYTES: usize = 120;
@@ -25,17 +28,38 @@ pub(crate) struct LogDumpArgs {
     /// Also print the records in each batch
     #[arg(long)]
     pub(crate) records: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+}
+
+/// Writes each segment, batch, record and problem as one line, of text or of JSON.
+struct Printer<W> {
+    out: W,
+    format: Format,
+}
+
+impl<W: Write> Printer<W> {
+    fn line(&mut self, text: impl FnOnce(&mut W) -> io::Result<()>, json: impl FnOnce() -> Value) -> io::Result<()> {
+        match self.format {
+            Format::Table => text(&mut self.out),
+            Format::Json => writeln!(self.out, "{}", json()),
+        }
+    }
+
+    fn corruption(&mut self, indent: &str, problem: &str) -> io::Result<()> {
+        self.line(|out| writeln!(out, "{indent}CORRUPT: {problem}"), || json!({ "corrupt": problem }))
+    }
 }
 
 /// Dumps one segment, or all the segments in a partition directory.
 pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     let segments = segments(&args.path)?;
-    let mut out = crate::terminal_output::data_writer();
+    let mut out = Printer { out: crate::terminal_output::data_writer(), format: args.output.output };
     let mut is_intact = true;
     for segment in &segments {
         is_intact &= dump_segment(&mut out, segment, args.records)?;
     }
-    out.flush()?;
+    out.out.flush()?;
     match is_intact {
         true => Ok(()),
         false => Err(Failure::Input(format!("{}: the log contains corrupt data", args.path.display()))),
@@ -67,29 +91,52 @@ fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 /// Dumps one segment and returns whether it is free of corruption.
-fn dump_segment(out: &mut impl Write, path: &Path, with_records: bool) -> Result<bool, Failure> {
+fn dump_segment(out: &mut Printer<impl Write>, path: &Path, with_records: bool) -> Result<bool, Failure> {
     let with_path = |error: io::Error| Failure::Input(format!("{}: {error}", path.display()));
     let size = path.metadata().map_err(with_path)?.len();
-    writeln!(out, "{}  {size} bytes", path.display())?;
+    let name = path.display().to_string();
+    out.line(|out| writeln!(out, "{name}  {size} bytes"), || json!({ "segment": { "path": name, "bytes": size } }))?;
     let mut batches = BatchReader::open(path, 0, u64::MAX)?;
     let (mut position, mut count, mut is_intact) = (0, 0_u64, true);
     while let Some(bytes) = batches.next().map_err(with_path)? {
         let Ok(batch) = Batch::parse(&bytes) else { break };
         is_intact &= batch.is_crc_valid();
-        write_batch(out, &batch, position)?;
+        out.line(|out| write_batch(out, &batch, position), || batch_json(&batch, position))?;
         if with_records && let Err(error) = write_records(out, &batch)? {
-            writeln!(out, "    CORRUPT: {error}")?;
+            out.corruption("    ", &error.to_string())?;
             is_intact = false;
         }
         position += batch.size_bytes() as u64;
         count += u64::from(batch.record_count().max(0) as u32);
     }
-    writeln!(out, "  {count} records")?;
+    out.line(|out| writeln!(out, "  {count} records"), || json!({ "segment_end": { "records": count } }))?;
     if position < size {
-        writeln!(out, "  CORRUPT: {} bytes at position {position} are not a valid record batch", size - position)?;
+        out.corruption(
+            "  ",
+            &format!("{} bytes at position {position} are not a valid record batch", size - position),
+        )?;
         is_intact = false;
     }
     Ok(is_intact)
+}
+
+fn batch_json(batch: &Batch<'_>, position: u64) -> Value {
+    json!({ "batch": {
+        "base_offset": batch.base_offset(),
+        "last_offset": batch.last_offset(),
+        "records": batch.record_count(),
+        "max_timestamp_ms": batch.max_timestamp(),
+        "codec": batch.codec().name(),
+        "bytes": batch.size_bytes(),
+        "position": position,
+        "leader_epoch": batch.partition_leader_epoch(),
+        "producer_id": batch.producer_id(),
+        "producer_epoch": batch.producer_epoch(),
+        "base_sequence": batch.base_sequence(),
+        "transactional": batch.is_transactional(),
+        "control": batch.is_control(),
+        "crc_valid": batch.is_crc_valid(),
+    }})
 }
 
 fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Result<()> {
@@ -121,29 +168,47 @@ fn write_batch(out: &mut impl Write, batch: &Batch<'_>, position: u64) -> io::Re
 }
 
 /// Writes the records of a batch. The inner error reports a corrupt batch.
-fn write_records(out: &mut impl Write, batch: &Batch<'_>) -> io::Result<Result<(), BatchError>> {
+fn write_records(out: &mut Printer<impl Write>, batch: &Batch<'_>) -> io::Result<Result<(), BatchError>> {
     for piece in batch.record_pieces(BATCH_MAX_BYTES) {
-        if let Err(error) = piece.map_or_else(|error| Ok(Err(error)), |piece| write_piece(out, &piece))? {
+        if let Err(error) = piece.map_or_else(|error| Ok(Err(error)), |piece| write_piece(out, batch, &piece))? {
             return Ok(Err(error));
         }
     }
     Ok(Ok(()))
 }
 
-fn write_piece(out: &mut impl Write, piece: &RecordSet<'_>) -> io::Result<Result<(), BatchError>> {
+fn write_piece(
+    out: &mut Printer<impl Write>,
+    batch: &Batch<'_>,
+    piece: &RecordSet<'_>,
+) -> io::Result<Result<(), BatchError>> {
     for record in piece {
         let record = match record {
             Ok(record) => record,
             Err(error) => return Ok(Err(error)),
         };
-        let (key, value) = (format_bytes(record.key), format_bytes(record.value));
-        write!(out, "    {}  time {}  key {key}  value {value}", record.offset, record.timestamp)?;
-        for header in record.headers.iter() {
-            write!(out, "  {}={}", header.key.escape_ascii(), format_bytes(header.value))?;
-        }
-        writeln!(out)?;
+        let json = || {
+            let fetched = to_fetched(&TopicPartition::new("", 0), batch, &record);
+            let mut fields = json!(crate::record_json::json(&fetched, None));
+            // A segment does not say which partition it belongs to.
+            fields
+                .as_object_mut()
+                .into_iter()
+                .for_each(|fields| fields.retain(|name, _| name != "topic" && name != "partition"));
+            json!({ "record": fields })
+        };
+        out.line(|out| write_record(out, &record), json)?;
     }
     Ok(Ok(()))
+}
+
+fn write_record(out: &mut impl Write, record: &Record<'_>) -> io::Result<()> {
+    let (key, value) = (format_bytes(record.key), format_bytes(record.value));
+    write!(out, "    {}  time {}  key {key}  value {value}", record.offset, record.timestamp)?;
+    for header in record.headers.iter() {
+        write!(out, "  {}={}", header.key.escape_ascii(), format_bytes(header.value))?;
+    }
+    writeln!(out)
 }
 
 /// Quotes text and escapes binary data. A long value is truncated and followed by its length.
@@ -169,9 +234,9 @@ mod tests {
         let path = directory.path().join("00000000000000000000.log");
         std::fs::write(&path, bytes).unwrap();
         assert_eq!(segments(directory.path()).unwrap(), std::slice::from_ref(&path));
-        let mut out = Vec::new();
+        let mut out = Printer { out: Vec::new(), format: Format::Table };
         let is_intact = dump_segment(&mut out, &path, with_records).unwrap();
-        (String::from_utf8(out).unwrap(), is_intact)
+        (String::from_utf8(out.out).unwrap(), is_intact)
     }
 
     fn segment() -> Vec<u8> {
@@ -194,6 +259,20 @@ mod tests {
         assert_eq!(lines[3], "    1  time 6  key null  value \"\\xffa\"");
         assert!(lines[4].contains("batch 2..2") && lines[4].contains("zstd"), "{text}");
         assert!(lines[5].ends_with("… (200 bytes)") && lines[6] == "  3 records", "{text}");
+    }
+
+    #[test]
+    fn json_has_one_line_for_each_segment_batch_record_and_problem() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, [segment(), vec![1]].concat()).unwrap();
+        let mut out = Printer { out: Vec::new(), format: Format::Json };
+        assert!(!dump_segment(&mut out, file.path(), true).unwrap());
+        let lines: Vec<Value> =
+            serde_json::Deserializer::from_slice(&out.out).into_iter().map(Result::unwrap).collect();
+        let kinds: Vec<&str> =
+            lines.iter().flat_map(|line| line.as_object().unwrap().keys()).map(String::as_str).collect();
+        assert_eq!(kinds.join(" "), "segment batch record record batch record segment_end corrupt");
+        assert_eq!((&lines[1]["batch"]["producer_id"], &lines[2]["record"]["value"]), (&json!(7), &json!("größe")));
     }
 
     #[test]

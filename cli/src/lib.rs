@@ -29,6 +29,7 @@ mod clock;
 mod cluster;
 #[cfg(test)]
 mod command_reference;
+mod completion;
 mod config;
 mod connection_settings;
 mod connector;
@@ -223,7 +224,12 @@ fn decoder(args: &RegistryArgs, target: &Target, properties: &Properties) -> Res
 
 /// Prints the completion script for a shell.
 pub fn print_completion(shell: Shell) -> ExitCode {
-    print_to_exit_code(&String::from_utf8_lossy(&arguments::completion(shell)))
+    print_to_exit_code(&completion::script(shell))
+}
+
+/// Prints the topics or groups that complete the last of `words`.
+pub fn print_completion_names(words: &[String]) -> ExitCode {
+    print_lines(&completion::names(words).iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// Prints lines to standard output.

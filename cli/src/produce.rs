@@ -14,7 +14,7 @@ use crate::error::{Failure, Outcome};
 use crate::record_json;
 use crate::schema::{Encoder, RegistryArgs, RegistryClient};
 use crate::stdin;
-use crate::terminal_output::print_text;
+use crate::terminal_output::{OutputArgs, print_result, print_text};
 use crate::value_parsers::{acks, codec, key_value};
 
 #[derive(Debug, Args)]
@@ -50,6 +50,8 @@ pub(crate) struct ProduceArgs {
     pub(crate) schema: Option<String>,
     #[command(flatten)]
     pub(crate) registry: RegistryArgs,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -140,7 +142,8 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
             _ => Failure::Input(format!("{failure}\n  the lines before it were produced")),
         })
     };
-    produce_stdin(cluster, &settings, &read).await
+    let records = produce_stdin(cluster, &settings, &read).await?;
+    print_result(args.output, &serde_json::json!({ "topic": args.topic, "records": records }), "")
 }
 
 fn parse_line(args: &ProduceArgs, encoder: Option<&Encoder>, line: Bytes, number: usize) -> Result<Line, Failure> {
@@ -186,8 +189,12 @@ async fn expired_before_ms(cluster: &Cluster, topic: &str) -> Result<Option<i64>
     Ok(retention_ms.filter(|_| expires).map(|ms| now_ms().saturating_sub_unsigned(ms)))
 }
 
-/// Produces every line of standard input.
-pub(crate) async fn produce_stdin(cluster: &Cluster, settings: &ProduceSettings<'_>, read: LineParser<'_>) -> Outcome {
+/// Produces every line of standard input, and returns their number.
+pub(crate) async fn produce_stdin(
+    cluster: &Cluster,
+    settings: &ProduceSettings<'_>,
+    read: LineParser<'_>,
+) -> Result<usize, Failure> {
     let topic = cluster.topic_or_create(settings.topic).await?;
     let mut producer = if settings.idempotent {
         Producer::idempotent(cluster, settings.compression).await?
@@ -222,7 +229,7 @@ pub(crate) async fn produce_stdin(cluster: &Cluster, settings: &ProduceSettings<
         lines_before += count;
         print_text(settings.prompt.unwrap_or_default())?;
     }
-    Ok(())
+    Ok(lines_before)
 }
 
 /// Assigns records to partitions by key hash, with a sticky partition for records without a key.

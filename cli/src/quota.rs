@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use clap::{Args, Subcommand};
 use client::Cluster;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::admin::quotas::{self, EntityComponent, EntityQuotas};
 use crate::error::Outcome;
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_text};
+use crate::terminal_output::{OutputArgs, print_as, print_result};
 
 /// The name that selects the default quota.
 const DEFAULT_ENTITY: &str = "*";
@@ -34,6 +35,8 @@ pub(crate) struct QuotaSetArgs {
     /// and request-percentage, or connection-creation-rate with --ip
     #[arg(required = true, value_name = "LIMIT=NUMBER", value_parser = limit)]
     limits: Vec<(String, f64)>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -43,6 +46,8 @@ pub(crate) struct QuotaUnsetArgs {
     /// Quotas to remove, such as producer-byte-rate
     #[arg(required = true, value_name = "LIMIT")]
     limits: Vec<String>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// The quota entity; `*` is the default for those without a quota of their own.
@@ -84,20 +89,27 @@ fn to_kafka_name(key: &str) -> String {
 }
 
 pub(crate) async fn run(cluster: &Cluster, subcommand: &QuotaCommand) -> Outcome {
-    let (entity, changes) = match subcommand {
+    let (entity, changes, output): (_, Vec<_>, _) = match subcommand {
         QuotaCommand::List(output) => return list(cluster, *output).await,
-        QuotaCommand::Set(QuotaSetArgs { entity, limits }) => {
-            (entity, limits.iter().map(|(key, limit)| (key.clone(), Some(*limit))).collect())
+        QuotaCommand::Set(QuotaSetArgs { entity, limits, output }) => {
+            (entity, limits.iter().map(|(key, limit)| (key.clone(), Some(*limit))).collect(), output)
         }
-        QuotaCommand::Unset(QuotaUnsetArgs { entity, limits }) => {
-            (entity, limits.iter().map(|key| (to_kafka_name(key), None)).collect())
+        QuotaCommand::Unset(QuotaUnsetArgs { entity, limits, output }) => {
+            (entity, limits.iter().map(|key| (to_kafka_name(key), None)).collect(), output)
         }
     };
     let entity = entity.entity();
+    let names = entity.iter().map(|(kind, name)| (*kind, Some(*name).filter(|name| !name.is_empty())));
+    let result =
+        json!({ "entity": BTreeMap::from_iter(names), "limits": BTreeMap::from_iter(changes.iter().cloned()) });
     quotas::alter(cluster, &entity, changes).await?;
     let named =
         |(kind, name): &EntityComponent<'_>| format!("{kind} {}", if name.is_empty() { DEFAULT_ENTITY } else { name });
-    print_text(&format!("updated the quotas of {}\n", entity.iter().map(named).collect::<Vec<_>>().join(", ")))
+    print_result(
+        *output,
+        &result,
+        &format!("updated the quotas of {}\n", entity.iter().map(named).collect::<Vec<_>>().join(", ")),
+    )
 }
 
 #[derive(Serialize)]

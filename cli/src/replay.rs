@@ -1,13 +1,11 @@
 //! `ottla replay`: sends the records of a dead-letter queue back to their topics.
-//!
-//! A dead-letter record lacks the original's headers, and often its key and value, so the original is preferred for as long
-//! as it exists.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use client::dead_letter::{DeadLetter, Original};
 use client::{
     ClientError, Cluster, Consumer, FetchedRecord, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition,
     list_offsets,
@@ -26,7 +24,6 @@ use crate::schema::{Decoder, RegistryArgs};
 use crate::terminal_output::{OutputArgs, print_as};
 use crate::value_parsers::{codec, timestamp_ms};
 
-const HEADER_PREFIX: &str = "__dlq.";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Reading on to a record that is at most this far ahead is cheaper than a new fetch.
@@ -121,14 +118,6 @@ struct Replay<'a> {
     report: Report,
 }
 
-/// What is left of a record at its offset.
-enum Original {
-    Committed(FetchedRecord),
-    Uncommitted(FetchedRecord),
-    Gone,
-    NoPartition,
-}
-
 impl Replay<'_> {
     /// Stops at the queue's present end, because replayed records may fail again and return to it.
     async fn read_queue(&mut self) -> Outcome {
@@ -154,22 +143,19 @@ impl Replay<'_> {
 
     /// Returns the reason if the record is skipped.
     async fn replay(&mut self, letter: &FetchedRecord) -> Result<Option<String>, Failure> {
-        let Some((partition, offset)) = origin(letter) else {
-            return Ok(self.is_selected(letter)?.then(|| "its headers name no topic, partition and offset".into()));
+        let dead_letter = match DeadLetter::parse(letter) {
+            Ok(dead_letter) => dead_letter,
+            Err(reason) => return Ok(self.is_selected(letter)?.then(|| reason.to_owned())),
         };
-        let (mut record, problem) = match self.original(letter, &partition, offset).await? {
-            Original::Committed(record) => (record, None),
-            Original::Uncommitted(record) => (record, Some("its transaction was aborted, or is still open".into())),
-            Original::Gone if has_copy(letter) => (letter.clone(), None),
-            // Its null value would delete a key, and no filter can tell whether the original was wanted.
-            Original::Gone => return Ok(Some(format!("it has no copy, and offset {offset} of {partition} is gone"))),
-            Original::NoPartition => return Ok(Some(format!("partition {partition} does not exist"))),
+        let replayable = match dead_letter.resolve(self.original(&dead_letter).await?) {
+            Ok(replayable) => replayable,
+            Err(reason) => return Ok(Some(reason)),
         };
-        record.headers.extend(letter.headers.iter().filter(|(name, _)| name.starts_with(HEADER_PREFIX)).cloned());
-        if !self.is_selected(&record)? {
+        let partition = dead_letter.partition;
+        if !self.is_selected(&replayable.record)? {
             return Ok(None);
-        } else if problem.is_some() {
-            return Ok(problem);
+        } else if let Some(problem) = replayable.problem {
+            return Ok(Some(problem.to_owned()));
         } else if !self.args.overwrite_keys && self.may_be_compacted(&partition.topic).await? {
             return Ok(Some(format!(
                 "it could replace a newer record, because {} is compacted or may not be described; to allow that, pass \
@@ -177,24 +163,12 @@ impl Replay<'_> {
                 partition.topic
             )));
         }
-        let FetchedRecord { key, value, mut headers, .. } = record;
-        headers.retain(|(name, _)| !name.starts_with(HEADER_PREFIX));
-        // With its old timestamp, the record could expire before anyone reads it.
-        self.add(partition, OutgoingRecord { key, value, headers, timestamp_ms: now_ms() }).await
+        self.add(partition, replayable.into_outgoing(now_ms())).await
     }
 
-    async fn original(
-        &mut self,
-        letter: &FetchedRecord,
-        partition: &TopicPartition,
-        offset: i64,
-    ) -> Result<Original, Failure> {
-        // The topic may have been created again, with other records at the same offsets.
-        let is_original = |found: &FetchedRecord| match has_copy(letter) {
-            _ if found.offset != offset => false,
-            true => (&found.key, &found.value) == (&letter.key, &letter.value),
-            false => found.timestamp_ms <= letter.timestamp_ms,
-        };
+    async fn original(&mut self, letter: &DeadLetter<'_>) -> Result<Original, Failure> {
+        let (partition, offset) = (&letter.partition, letter.offset);
+        let is_original = |found: &FetchedRecord| letter.stands_for(found);
         match self.committed.read_from(partition, offset).await {
             Ok(Some(found)) if is_original(&found) => return Ok(Original::Committed(found)),
             Err(Failure::Client(error)) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
@@ -271,20 +245,6 @@ impl Replay<'_> {
 
 fn too_large(partition: &TopicPartition) -> String {
     format!("too large for the max.message.bytes of {}; raise that, or pass --compression", partition.topic)
-}
-
-fn has_copy(letter: &FetchedRecord) -> bool {
-    letter.key.is_some() || letter.value.is_some()
-}
-
-/// The partition and offset that a dead-letter record came from.
-fn origin(letter: &FetchedRecord) -> Option<(TopicPartition, i64)> {
-    let header = |field: &str| {
-        let (_, value) = letter.headers.iter().rfind(|(name, _)| *name == format!("{HEADER_PREFIX}errors.{field}"))?;
-        std::str::from_utf8(value.as_deref()?).ok()
-    };
-    let offset = header("offset")?.parse().ok().filter(|offset| *offset >= 0)?;
-    Some((TopicPartition::new(header("topic")?, header("partition")?.parse().ok()?), offset))
 }
 
 /// Reads records by offset, without fetching again while they are asked for in order.

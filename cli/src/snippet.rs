@@ -11,7 +11,7 @@ use security::Mechanism;
 use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::small_file::read_text;
-use crate::terminal_output::print_text;
+use crate::terminal_output::{OutputArgs, print_result};
 
 #[derive(Debug, Args)]
 pub(crate) struct SnippetArgs {
@@ -21,6 +21,8 @@ pub(crate) struct SnippetArgs {
     /// Topic name to use in the snippet
     #[arg(long, value_name = "NAME", default_value = "orders")]
     topic: String,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) -> Outcome {
@@ -51,8 +53,8 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
     };
     let wanted = client_snippets::all(&settings).into_iter().find(|snippet| snippet.name == args.client);
     let text = wanted.map(|snippet| snippet.text).unwrap_or_default();
-    print_text(&text)?;
     let steps = next_steps(&text, properties, settings.ca_pem.is_some());
+    print_result(args.output, &serde_json::json!({ "client": args.client, "text": text, "next_steps": steps }), &text)?;
     if !steps.is_empty() {
         // Use standard error, so that redirected output contains only the snippet.
         eprintln!("\nottla: next steps: {}", steps.join("; "));

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use clap::{Args, ValueEnum};
 use security::escape;
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::error::Outcome;
 
@@ -32,6 +33,34 @@ pub(crate) fn print_as<T: Serialize>(args: OutputArgs, items: &T, table: impl Fn
         }
     };
     print_text(&text)
+}
+
+/// Prints the result of a change as `text`, or as JSON.
+pub(crate) fn print_result(args: OutputArgs, result: &Value, text: &str) -> Outcome {
+    print_as(args, result, |_| text.to_owned())
+}
+
+/// The results of a command that makes several changes. As text, each is printed at once. As JSON, they form an array, which
+/// is printed even if the command fails, because those changes were made.
+pub(crate) struct Results {
+    args: OutputArgs,
+    items: Vec<Value>,
+}
+
+impl Results {
+    pub(crate) fn new(args: OutputArgs) -> Results {
+        Results { args, items: Vec::new() }
+    }
+
+    pub(crate) fn add(&mut self, result: Value, line: &str) -> Outcome {
+        self.items.push(result);
+        if self.args.output == Format::Table { print_line(line) } else { Ok(()) }
+    }
+
+    pub(crate) fn finish(self, outcome: Outcome) -> Outcome {
+        let printed = print_as(self.args, &self.items, |_| String::new());
+        outcome.and(printed)
+    }
 }
 
 /// Prints text with its control characters escaped. Unlike `print!`, returns an error on a closed pipe instead of

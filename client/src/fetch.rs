@@ -255,7 +255,9 @@ async fn decode_partition(
     Ok(())
 }
 
-fn decoded_bytes(record: &Record<'_>) -> usize {
+/// About how much memory the result of [`to_fetched`] takes.
+#[must_use]
+pub fn decoded_bytes(record: &Record<'_>) -> usize {
     let item_bytes = |key: Option<&[u8]>, value: Option<&[u8]>| {
         ITEM_BYTES + key.unwrap_or_default().len() + value.unwrap_or_default().len()
     };
@@ -264,7 +266,8 @@ fn decoded_bytes(record: &Record<'_>) -> usize {
 }
 
 /// Copies a record out of its batch.
-pub(crate) fn to_fetched(topic_partition: &TopicPartition, batch: &Batch<'_>, record: &Record<'_>) -> FetchedRecord {
+#[must_use]
+pub fn to_fetched(topic_partition: &TopicPartition, batch: &Batch<'_>, record: &Record<'_>) -> FetchedRecord {
     let header = |header: Header<'_>| {
         (String::from_utf8_lossy(header.key).into_owned(), header.value.map(Bytes::copy_from_slice))
     };

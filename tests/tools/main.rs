@@ -2,12 +2,14 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod client;
+mod completion;
 mod connector;
 mod consume;
 mod convert;
 mod doctor;
 mod every_tool;
 mod group;
+mod json_output;
 mod perf;
 mod profiles;
 mod record_formats;

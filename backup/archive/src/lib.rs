@@ -27,6 +27,7 @@ mod selection;
 mod store;
 mod sweep;
 mod time;
+mod verification;
 mod windows;
 
 pub use audit::Damage;
@@ -49,3 +50,4 @@ pub use selection::restore_settings;
 pub use store::Archive;
 pub use sweep::Expiry;
 pub use time::{LATEST, format_time, parse_time};
+pub use verification::{DamagedRecords, Verification};

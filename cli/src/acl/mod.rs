@@ -10,6 +10,7 @@ use client::{Cluster, Connection};
 use protocol::ErrorCode;
 use security::escape::{self, ShellOperand, ShellOption, ShellWord};
 use serde::Serialize;
+use serde_json::json;
 
 use self::evaluate::{AccessRequest, Decision, evaluate};
 pub(crate) use self::syntax::short_principal;
@@ -26,7 +27,7 @@ use crate::admin::nodes;
 use crate::error::{Failure, Outcome};
 use crate::static_users;
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_text};
+use crate::terminal_output::{OutputArgs, Results, print_as};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {
@@ -70,6 +71,8 @@ pub(crate) struct AclRuleArgs {
     /// Apply the ACLs only to clients at this IP address
     #[arg(long, value_name = "ADDRESS", default_value = WILDCARD)]
     host: String,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -82,6 +85,8 @@ pub(crate) struct AclRemoveArgs {
     /// Remove only the ACLs with exactly these resource patterns
     #[arg(value_name = "RESOURCE", value_parser = parse_resource_pattern)]
     resources: Vec<ResourcePattern>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -97,6 +102,8 @@ pub(crate) struct AclCheckArgs {
     /// Check for a client at this IP address
     #[arg(long, value_name = "ADDRESS")]
     host: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(crate) async fn run(cluster: &Cluster, subcommand: &AclCommand) -> Outcome {
@@ -208,7 +215,12 @@ fn first_if_all_rejected(rejections: impl Iterator<Item = Option<String>>) -> Op
 async fn add(connection: &Connection, args: &AclRuleArgs, permission: Permission) -> Outcome {
     let bindings = expand_acls(&args.user, &args.operations.0, &args.resources, &args.host, permission)?;
     acls::create(connection, &bindings).await?;
-    bindings.iter().try_for_each(|acl| print_text(&format!("{}\n", format_acl(acl))))
+    print_acls(args.output, &bindings, "")
+}
+
+fn print_acls(output: OutputArgs, acls: &[AclBinding], prefix: &str) -> Outcome {
+    let rows: Vec<AclRow> = acls.iter().map(AclRow::from).collect();
+    print_as(output, &rows, |_| acls.iter().map(|acl| format!("{prefix}{}\n", format_acl(acl))).collect())
 }
 
 async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
@@ -233,7 +245,7 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
         )));
     }
     let removed = acls::delete(connection, &to_delete).await?;
-    removed.iter().try_for_each(|acl| print_text(&format!("removed: {}\n", format_acl(acl))))
+    print_acls(args.output, &removed, "removed: ")
 }
 
 /// The broker settings that affect authorization.
@@ -247,15 +259,20 @@ struct AuthorizerSettings {
 }
 
 async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) -> Outcome {
-    let AclCheckArgs { user, operation, resource, host } = args;
+    let AclCheckArgs { user, operation, resource, host, output } = args;
     if resource.pattern_type == Pattern::PREFIXED {
         let resource_text = format_resource_pattern(resource);
         return Err(Failure::Input(format!("{resource_text} is a prefix pattern; specify a single resource name")));
     }
     let (principal, resource_text) = (principal(user), format_resource_pattern(resource));
     let settings = fetch_authorizer_settings(cluster).await?;
+    let allow_all = |reason: &str| {
+        print_as(*output, &[json!({ "operation": "all", "allowed": true, "reason": reason })], |_| {
+            format!("yes: {reason}\n")
+        })
+    };
     if settings.super_users.contains(&principal) {
-        return print_text(&format!("yes: {user} is a super user and is allowed all operations\n"));
+        return allow_all(&format!("{user} is a super user and is allowed all operations"));
     }
     let match_filter = |pattern: &ResourcePattern| AclFilter {
         pattern: Some(ResourcePattern { pattern_type: Pattern::MATCH, ..pattern.clone() }),
@@ -263,11 +280,11 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
     };
     let acls_for_resource = match acls::describe(connection, &match_filter(resource)).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
-            return print_text("yes: the broker has no authorizer, so all operations are allowed\n");
+            return allow_all("the broker has no authorizer, so all operations are allowed");
         }
         bindings => bindings?,
     };
-    let mut all_allowed = true;
+    let (mut all_allowed, mut results) = (true, Results::new(*output));
     for operation in operation.operations(resource.resource_type).map_err(Failure::Input)? {
         let access = AccessRequest { principal: &principal, host: host.as_deref(), operation };
         let name = format_operation(operation);
@@ -289,12 +306,13 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
             Decision::NoMatch { .. } => (false, no_acl_message(user, &name, &resource_text)),
         };
         all_allowed &= is_allowed;
-        print_text(&format!("{}: {user} {name} {resource_text}: {reason}\n", if is_allowed { "yes" } else { "no" }))?;
+        let line = format!("{}: {user} {name} {resource_text}: {reason}", if is_allowed { "yes" } else { "no" });
+        results.add(json!({ "operation": name, "allowed": is_allowed, "reason": reason }), &line)?;
     }
     if !all_allowed && !settings.is_known {
         eprintln!("ottla: warning: super users were not checked; that requires DescribeConfigs on the cluster");
     }
-    if all_allowed { Ok(()) } else { Err(Failure::AlreadyReported) }
+    results.finish(if all_allowed { Ok(()) } else { Err(Failure::AlreadyReported) })
 }
 
 fn no_acl_message(user: &str, operation: &str, resource: &str) -> String {

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::progress::Progress;
 use crate::admin::configs::topic_overrides;
 use crate::error::{Failure, Outcome};
-use crate::terminal_output::print_line;
+use crate::terminal_output::{OutputArgs, print_result};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const HOLD_KEY: &str = "ottla.retention.hold.until";
@@ -26,6 +26,8 @@ pub(crate) struct NowArgs {
     full: bool,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -43,6 +45,8 @@ pub(crate) struct RestoreTopicArgs {
     generation: Option<String>,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -101,7 +105,12 @@ pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
         return Err(Failure::Input(format!("{summary}\n  {detail}")));
     }
     eprintln!("created a restore point in generation {}", after.generation);
-    print_line(&format_time(after.point_completed_ms))
+    let time = format_time(after.point_completed_ms);
+    print_result(
+        args.output,
+        &serde_json::json!({ "time": time, "generation": after.generation }),
+        &format!("{time}\n"),
+    )
 }
 
 pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) -> Outcome {
@@ -144,7 +153,7 @@ pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) ->
              them longer, run `ottla config set --topic {name} retention.ms=-1`"
         );
     }
-    Ok(())
+    print_result(args.output, &serde_json::json!({ "name": name, "time": format_time(started.restored_point_ms) }), "")
 }
 
 struct Wait<'a> {

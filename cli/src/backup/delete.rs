@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use crate::clock::now_ms;
 use crate::error::{Failure, Outcome};
+use crate::terminal_output::{OutputArgs, print_result};
 
 /// A generation that was written this recently probably belongs to a running cluster.
 const IN_USE_MS: i64 = 60 * 60 * 1000;
@@ -32,6 +33,8 @@ pub(crate) struct DeleteArgs {
     /// The generation that has replaced it for good, if that one uses its tiered records
     #[arg(long, value_name = "GENERATION")]
     replaced_by: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) async fn run(archive: &Archive, args: &DeleteArgs, own_generation: Option<&str>) -> Outcome {
@@ -49,6 +52,10 @@ pub(super) async fn run(archive: &Archive, args: &DeleteArgs, own_generation: Op
     let age_ms = (now_ms() - points.last().map(|point| point.time_ms).or(generation_time_ms(name)).unwrap_or(0)).max(0);
     let dependents = archive.dependents(&catalog, name, now_ms()).await?;
     let is_replaced = args.replaced_by.as_ref().is_some_and(|successor| dependents.contains(successor));
+    let print_deleted = |is_deleted: bool| {
+        let result = serde_json::json!({ "generation": name, "restore_points": points.len(), "deleted": is_deleted });
+        print_result(args.output, &result, "")
+    };
     if own_generation == Some(name) {
         return refuse("belongs to the running cluster", "see `ottla backup list` for the others");
     } else if !dependents.is_empty() && !is_replaced {
@@ -60,13 +67,13 @@ pub(super) async fn run(archive: &Archive, args: &DeleteArgs, own_generation: Op
         return refuse("has the newest restore point in the bucket", "add --force to delete it anyway");
     } else if !args.execute {
         eprintln!("generation {name} has {} restore points, and {unique}; add --execute to delete it", points.len());
-        return Ok(());
+        return print_deleted(false);
     } else if is_being_written(archive, &catalog, name).await? {
         return refuse("is still being written by a running cluster", "see `ottla backup list` for the others");
     }
     let report = archive.delete_generation(name, now_ms()).await?;
     eprintln!("deleted generation {name}: {} objects, {}", report.deleted_objects, size(report.deleted_bytes));
-    Ok(())
+    print_deleted(true)
 }
 
 /// Watches a generation for as long as its cluster would take to write to it. Its age proves nothing, because a clock may

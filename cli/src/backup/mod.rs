@@ -49,6 +49,8 @@ pub(crate) enum BackupCommand {
         generation: Option<String>,
         #[command(flatten)]
         bucket: BucketArgs,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Bring back a deleted topic, or copy a topic as it was at an earlier time, with the same offsets
     RestoreTopic(RestoreTopicArgs),
@@ -128,10 +130,10 @@ pub(crate) async fn run(target: &Target, command: &BackupCommand) -> Outcome {
         BackupCommand::List { points: false, bucket, output } => {
             generations::list(&bucket.open(target).await?.0, *output).await
         }
-        BackupCommand::Verify { at, generation, bucket } => {
+        BackupCommand::Verify { at, generation, bucket, output } => {
             let (archive, own) = bucket.open(target).await?;
             let generation = generation.clone().or(own.filter(|_| *at == archive::LATEST));
-            verify::run(&archive, archive.catalog().await?.select(*at, generation.as_deref())?).await
+            verify::run(&archive, archive.catalog().await?.select(*at, generation.as_deref())?, *output).await
         }
         BackupCommand::Delete { args, bucket } => {
             let (archive, own) = bucket.open(target).await?;

@@ -1,65 +1,64 @@
-//! `ottla backup verify`: reads everything that a restore point refers to.
+//! `ottla backup verify`.
 
-use std::collections::BTreeSet;
-
-use archive::{Archive, BlockStream, Coverage, PointKey, format_time};
+use archive::{Archive, DamagedRecords, PointKey, Verification, format_time};
 use client::health::size;
-use protocol::records::batches;
+use serde_json::json;
 
 use super::progress::Progress;
 use crate::error::{Failure, Outcome};
-use crate::terminal_output::print_line;
+use crate::terminal_output::{Format, OutputArgs, print_line, print_result};
 
-/// Small, because the command may run in a broker's container.
-const READ_AHEAD_BYTES: usize = 4 << 20;
+pub(super) async fn run(archive: &Archive, key: &PointKey, output: OutputArgs) -> Outcome {
+    let (mut progress, mut damage) = (None, Vec::new());
+    let on_block = |found: &Verification, damaged: Option<DamagedRecords<'_>>| {
+        let start = || Progress::new(format!("of about {} verified", size(found.total_bytes)));
+        progress.get_or_insert_with(start).update(found.bytes);
+        let Some(DamagedRecords { topic, partition, offsets, problem }) = damaged else { return };
+        let (first, last) = (offsets.start, offsets.end - 1);
+        match output.output {
+            // The exit code reports the damage too.
+            Format::Table => drop(print_line(&format!("{topic}-{partition}, offsets {first} to {last}: {problem}"))),
+            Format::Json => damage.push(
+                json!({ "topic": topic, "partition": partition, "first_offset": first, "last_offset": last, "problem": problem }),
+            ),
+        }
+    };
+    let found = archive.verify(key, on_block).await;
+    let found = found.map_err(|error| Failure::Input(format!("the verification is incomplete: {error}")))?;
+    found.excluded_topics.iter().for_each(|topic| eprintln!("topic {topic} is excluded from the backup"));
+    let result = json!({
+        "time": format_time(key.time_ms),
+        "generation": key.generation,
+        "intact": found.damaged_blocks == 0 && found.lacks.is_none(),
+        "partial": found.lacks.is_some(),
+        "topics": found.topic_count,
+        "excluded_topics": found.excluded_topics,
+        "records": found.records,
+        "bytes": found.bytes,
+        "damage": damage,
+    });
+    let verdict =
+        verdict(&format!("restore point {} of generation {}", format_time(key.time_ms), key.generation), &found);
+    let printed = print_result(output, &result, verdict.as_deref().unwrap_or_default());
+    verdict.and(printed)
+}
 
-pub(super) async fn run(archive: &Archive, key: &PointKey) -> Outcome {
-    let archive = &archive.reading_ahead(READ_AHEAD_BYTES);
-    let point = archive.point(&key.to_string()).await?;
-    let names = archive.topic_names(&point).await?;
-    let mut progress = Progress::new(format!("of about {} verified", size(point.size_bytes)));
-    let (mut bytes, mut records, mut is_damaged, mut excluded) = (0, 0, false, BTreeSet::new());
-    for partition in archive.partitions(&point).await? {
-        let Some(topic) = names.get(&partition.partition.topic_id) else { continue };
-        if partition.coverage == Coverage::Excluded && excluded.insert(topic) {
-            eprintln!("topic {topic} is excluded from the backup");
-        }
-        let mut blocks = BlockStream::new(archive, &partition, partition.start_offset, READ_AHEAD_BYTES);
-        while let Some((offsets, block)) = blocks.next().await {
-            let problem = match block {
-                Ok(block) if batches(&block.batches).flatten().all(|batch| batch.is_crc_valid()) => {
-                    let data = batches(&block.batches).flatten().filter(|batch| !batch.is_control());
-                    records += data.map(|batch| i64::from(batch.record_count())).sum::<i64>();
-                    bytes += block.batches.len() as u64;
-                    progress.update(bytes);
-                    continue;
-                }
-                Ok(_) => "a batch has the wrong checksum".to_owned(),
-                Err(error) if error.is_damage() => error.to_string(),
-                Err(error) => return Err(Failure::Input(format!("the verification is incomplete: {error}"))),
-            };
-            is_damaged = true;
-            let (index, first, last) = (partition.partition.partition, offsets.start, offsets.end - 1);
-            print_line(&format!("{topic}-{index}, offsets {first} to {last}: {problem}"))?;
-        }
-    }
-    let name = format!("restore point {} of generation {}", format_time(key.time_ms), key.generation);
-    if is_damaged {
+fn verdict(name: &str, found: &Verification) -> Result<String, Failure> {
+    if found.damaged_blocks > 0 {
         return Err(Failure::Input(format!(
             "{name} is damaged\n  put the objects back, or run `ottla backup now --full` to upload the local logs again"
         )));
-    } else if let Some(lacks) = &point.lacks {
+    } else if let Some(lacks) = &found.lacks {
         return Err(Failure::Input(format!(
             "{name} lacks the newest records of {lacks}, which were unavailable\n  `ottla backup list --points` shows the \
              complete ones"
         )));
     }
-    let keys = archive.used_keys();
-    if keys.iter().any(Option::is_some) {
-        let names: Vec<_> = keys.iter().map(|key| key.map_or("none".to_owned(), |id| id.to_string())).collect();
+    if found.keys.iter().any(Option::is_some) {
+        let names: Vec<_> = found.keys.iter().map(|key| key.map_or("none".to_owned(), |id| id.to_string())).collect();
         eprintln!("encryption keys in use: {}", names.join(", "));
     }
     let count = |count: i64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
-    let (topics, records) = (count(names.len() as i64, "topic"), count(records, "record"));
-    print_line(&format!("{name} is intact: {topics}, {records}, {}", size(bytes)))
+    let (topics, records) = (count(found.topic_count as i64, "topic"), count(found.records, "record"));
+    Ok(format!("{name} is intact: {topics}, {records}, {}\n", size(found.bytes)))
 }

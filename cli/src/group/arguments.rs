@@ -59,6 +59,8 @@ pub(crate) struct GroupDeleteArgs {
     /// Group IDs
     #[arg(required = true, value_name = "GROUP")]
     pub(crate) groups: Vec<String>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -68,6 +70,8 @@ pub(crate) struct GroupDeleteOffsetsArgs {
     /// Topics, each optionally with a list of partitions
     #[arg(required = true, value_name = "TOPIC[:0,1]")]
     pub(crate) topics: Vec<String>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 /// The target of an offset reset.

@@ -99,7 +99,7 @@ async fn produce(parsed: &ParsedArgs, reader: &str) -> Outcome {
     };
     let cluster = connect_with(bootstrap, &mut settings).await?;
     settings.warn_unused("kafka-console-producer");
-    produce_stdin(&cluster, &produce_settings, &|line, number| reader.read(&line, number)).await
+    produce_stdin(&cluster, &produce_settings, &|line, number| reader.read(&line, number)).await.map(drop)
 }
 
 /// Parses an input line into headers, key and value.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::snapshot::Snapshot;
 use super::{WaitArgs, progress};
 use crate::error::{Failure, Outcome};
-use crate::terminal_output::commas;
+use crate::terminal_output::{OutputArgs, commas, print_result};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The most IDs that one range may cover.
@@ -39,6 +39,8 @@ pub(crate) struct RemoveArgs {
     cancel: bool,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 fn id_range(text: &str) -> Result<RangeInclusive<i32>, String> {
@@ -55,9 +57,12 @@ pub(crate) async fn run(cluster: &Cluster, args: &RemoveArgs) -> Outcome {
     if args.if_present {
         ids.retain(|id| nodes.iter().any(|node| node.node_id == *id && (node.is_being_removed || !args.cancel)));
     }
+    let report = |state: &str, message: &str| {
+        eprintln!("{message}");
+        print_result(args.output, &serde_json::json!({ "nodes": ids, "state": state }), "")
+    };
     if ids.is_empty() {
-        eprintln!("there is no such node, so nothing was changed");
-        return Ok(());
+        return report("unchanged", "there is no such node, so nothing was changed");
     }
     let node_ids: Vec<i32> = ids.iter().copied().collect();
     let names = format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, commas(&node_ids));
@@ -65,19 +70,19 @@ pub(crate) async fn run(cluster: &Cluster, args: &RemoveArgs) -> Outcome {
         RemoveNodesRequest { node_ids, cancel: args.cancel, lower_replication_factor: args.lower_replication_factor };
     if args.cancel {
         send(cluster, &request).await?;
-        eprintln!("cancelled the removal of {names}; `ottla cluster balance --execute` moves replicas back");
-        return Ok(());
+        return report(
+            "cancelled",
+            &format!("cancelled the removal of {names}; `ottla cluster balance --execute` moves replicas back"),
+        );
     }
     check_disks(&Snapshot::load(cluster).await?, &ids, args.lower_replication_factor)?;
     send(cluster, &request).await?;
     if args.wait.no_wait {
-        eprintln!("removing {names}; run the same command without --no-wait to wait for it");
-        return Ok(());
+        return report("removing", &format!("removing {names}; run the same command without --no-wait to wait for it"));
     }
     eprintln!("removing {names}");
     wait_until_removed(cluster, &ids, args).await?;
-    eprintln!("removed {names}");
-    Ok(())
+    report("removed", &format!("removed {names}"))
 }
 
 async fn send(cluster: &Cluster, request: &RemoveNodesRequest) -> Result<Vec<ClusterNode>, ClientError> {

@@ -8,7 +8,6 @@ use replica_planner::{Move, change_replication_factor, check_disk_space};
 use super::snapshot::Snapshot;
 use super::{WaitArgs, progress, require_sizes};
 use crate::error::{Failure, Outcome};
-use crate::terminal_output::print_text;
 
 fn plan<'a>(snapshot: &'a Snapshot, topic: &str, factor: NonZeroUsize) -> Result<Vec<Move<'a>>, Failure> {
     require_sizes(snapshot)?;
@@ -29,12 +28,17 @@ pub(crate) async fn start(cluster: &Cluster, topic: &str, factor: NonZeroUsize) 
     super::start(cluster, &plan(&snapshot, topic, factor)?).await.map(drop)
 }
 
-/// Starts the change, waits for it unless `--no-wait` is given, and prints the result.
-pub(crate) async fn run(cluster: &Cluster, topic: &str, factor: NonZeroUsize, args: WaitArgs) -> Outcome {
+/// Starts the change, waits for it unless `--no-wait` is given, and describes the result.
+pub(crate) async fn run(
+    cluster: &Cluster,
+    topic: &str,
+    factor: NonZeroUsize,
+    args: WaitArgs,
+) -> Result<String, Failure> {
     start(cluster, topic, factor).await?;
     if args.no_wait {
-        return print_text(&format!(
-            "changing the replication factor of topic {topic} to {factor}; `ottla cluster balance` shows the progress\n"
+        return Ok(format!(
+            "changing the replication factor of topic {topic} to {factor}; `ottla cluster balance` shows the progress"
         ));
     }
     // Wait for all of the topic's partitions, because an earlier, interrupted run may have started some of the moves.
@@ -45,5 +49,5 @@ pub(crate) async fn run(cluster: &Cluster, topic: &str, factor: NonZeroUsize, ar
             "another client changed the replicas of {partition}; run the command again"
         )));
     }
-    print_text(&format!("topic {topic} now has replication factor {factor}\n"))
+    Ok(format!("topic {topic} now has replication factor {factor}"))
 }

@@ -92,6 +92,8 @@ pub(crate) struct SchemaRegisterArgs {
     /// Normalize the schema, so that equivalent schemas get the same ID
     #[arg(long)]
     pub(crate) normalize: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -114,6 +116,8 @@ pub(crate) struct SchemaDiffArgs {
     /// Version number [default: latest]
     #[arg(value_name = "VERSION", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) second: Option<u32>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -126,6 +130,8 @@ pub(crate) struct SchemaDeleteArgs {
     /// Delete permanently; after a soft delete (the default), existing records can still be decoded
     #[arg(long)]
     pub(crate) permanent: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -147,6 +153,8 @@ pub(crate) struct SchemaTransferArgs {
     /// A directory, or - for standard output (export) or standard input (import)
     #[arg(value_name = "DIR|-")]
     pub(crate) path: String,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 /// A schema in a file.

@@ -7,7 +7,7 @@ use super::arguments::SchemaDeleteArgs;
 use super::ranges;
 use super::registry_client::RegistryClient;
 use crate::error::Outcome;
-use crate::terminal_output::print_text;
+use crate::terminal_output::print_result;
 
 /// The deleted version numbers in the registry's response.
 #[derive(Deserialize)]
@@ -34,5 +34,10 @@ pub(super) fn run(registry: &RegistryClient, args: &SchemaDeleteArgs) -> Outcome
     };
     let plural = if numbers.len() == 1 { "" } else { "s" };
     let suffix = if args.permanent { " permanently" } else { "" };
-    print_text(&format!("deleted {} version{plural} {}{suffix}\n", args.subject, ranges(&numbers)))
+    let result = serde_json::json!({ "subject": args.subject, "versions": numbers, "permanent": args.permanent });
+    print_result(
+        args.output,
+        &result,
+        &format!("deleted {} version{plural} {}{suffix}\n", args.subject, ranges(&numbers)),
+    )
 }

@@ -9,7 +9,7 @@ use super::registry_client::RegistryClient;
 use super::version_json::SchemaVersion;
 use crate::error::{Failure, Outcome};
 use crate::small_file;
-use crate::terminal_output::print_text;
+use crate::terminal_output::print_result;
 
 /// The number of context lines around a change.
 const CONTEXT_LINES: usize = 3;
@@ -18,7 +18,7 @@ const PAIRS_MAX: usize = 4_000_000;
 const DIFFERENCES_SHOWN: usize = 20;
 
 pub(super) fn run(registry: &RegistryClient, args: &SchemaDiffArgs) -> Outcome {
-    let SchemaDiffArgs { subject, first, second } = args;
+    let SchemaDiffArgs { subject, first, second, output } = args;
     let fetch_labeled = |version: &str| {
         let version = registry.version(subject, version)?;
         Ok::<_, Failure>((format!("{subject} version {}", version.version), version))
@@ -42,12 +42,19 @@ pub(super) fn run(registry: &RegistryClient, args: &SchemaDiffArgs) -> Outcome {
     };
     let (old_schema, new_schema) = (parse(&old)?, parse(&new)?);
     let diff = format_diff(&pretty_print(&old_schema.text()), &pretty_print(&new_schema.text()));
+    let result = serde_json::json!({
+        "old": old.0,
+        "new": new.0,
+        "diff": diff,
+        "backward_compatible": new_schema.differences(&old_schema).is_empty(),
+        "forward_compatible": old_schema.differences(&new_schema).is_empty(),
+    });
     if diff.is_empty() {
-        return print_text(&format!("{} and {} are identical\n", old.0, new.0));
+        return print_result(*output, &result, &format!("{} and {} are identical\n", old.0, new.0));
     }
     let compatibility = describe_compatibility(&new.0, &new_schema, &old.0, &old_schema)
         + &describe_compatibility(&old.0, &old_schema, &new.0, &new_schema);
-    print_text(&format!("--- {}\n+++ {}\n{diff}\n{compatibility}", old.0, new.0))
+    print_result(*output, &result, &format!("--- {}\n+++ {}\n{diff}\n{compatibility}", old.0, new.0))
 }
 
 /// Describes whether `reader` can read data written with `writer`.

@@ -16,7 +16,7 @@ use super::registry_client::{RegisterResponse, RegistryClient};
 use super::settings::Setting;
 use super::version_json::SchemaVersion;
 use crate::error::{Failure, Outcome};
-use crate::terminal_output::print_text;
+use crate::terminal_output::{OutputArgs, print_result, print_text};
 
 /// The path that selects standard input or output.
 const PIPE: &str = "-";
@@ -43,7 +43,7 @@ struct Scope {
 /// A subject and a version number.
 type SubjectVersion = (String, u32);
 
-pub(super) fn export(registry: &RegistryClient, to: &str) -> Outcome {
+pub(super) fn export(registry: &RegistryClient, to: &str, output: OutputArgs) -> Outcome {
     let mut scopes: BTreeMap<String, Scope> = BTreeMap::new();
     let contexts: Vec<String> = registry.get("/contexts").or_else(|error| {
         // Older registries do not support contexts.
@@ -77,11 +77,13 @@ pub(super) fn export(registry: &RegistryClient, to: &str) -> Outcome {
     }
     write_files(Path::new(to), &scopes)?;
     let versions: usize = scopes.iter().map(|scope| scope.versions.len()).sum();
-    let associations = match scopes.iter().map(|scope| scope.associations.len()).sum::<usize>() {
+    let association_count: usize = scopes.iter().map(|scope| scope.associations.len()).sum();
+    let result = serde_json::json!({ "path": to, "versions": versions, "associations": association_count });
+    let associations = match association_count {
         0 => String::new(),
         count => format!(" and {count} associations"),
     };
-    print_text(&format!("exported {versions} versions{associations} to {to}\n"))
+    print_result(output, &result, &format!("exported {versions} versions{associations} to {to}\n"))
 }
 
 /// Fetches all versions, including soft-deleted ones. Fills in the `deleted` field if the registry omits it.
@@ -150,7 +152,7 @@ fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
     serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: not a valid schema export: {error}")))
 }
 
-pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
+pub(super) fn import(registry: &RegistryClient, from: &str, output: OutputArgs) -> Outcome {
     let mut scopes = read(from)?;
     let versions: Vec<SchemaVersion> =
         scopes.iter_mut().flat_map(|scope| std::mem::take(&mut scope.versions)).collect();
@@ -196,15 +198,16 @@ pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
             Setting::put_config(registry, subject, config)?;
         }
     }
-    print_imported("versions", missing.len(), total)?;
-    if !associations.is_empty() {
-        print_imported("associations", missing_associations.len(), associations.len())?;
+    let (mut result, mut lines) = (serde_json::json!({}), String::new());
+    for (noun, imported, total) in
+        [("versions", missing.len(), total), ("associations", missing_associations.len(), associations.len())]
+    {
+        result[noun] = serde_json::json!({ "imported": imported, "existing": total - imported });
+        if noun == "versions" || total > 0 {
+            lines += &format!("imported {imported} {noun}; {} already existed\n", total - imported);
+        }
     }
-    Ok(())
-}
-
-fn print_imported(noun: &str, imported: usize, total: usize) -> Outcome {
-    print_text(&format!("imported {imported} {noun}; {} already existed\n", total - imported))
+    print_result(output, &result, &lines)
 }
 
 /// Returns the versions that the registry lacks, in dependency order.

@@ -38,7 +38,7 @@ use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::small_file;
 use crate::table::Table;
-use crate::terminal_output::{print_as, print_text};
+use crate::terminal_output::{print_as, print_result};
 
 /// Runs a subcommand. Requests to the registry are blocking.
 pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {
@@ -55,8 +55,8 @@ pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -
         SchemaCommand::Delete(args) => delete::run(&registry, args),
         SchemaCommand::Config(args) => settings::run(&registry, Setting::CompatibilityLevel, args),
         SchemaCommand::Mode(args) => settings::run(&registry, Setting::Mode, args),
-        SchemaCommand::Export(args) => export_import::export(&registry, &args.path),
-        SchemaCommand::Import(args) => export_import::import(&registry, &args.path),
+        SchemaCommand::Export(args) => export_import::export(&registry, &args.path, args.output),
+        SchemaCommand::Import(args) => export_import::import(&registry, &args.path, args.output),
     }
 }
 
@@ -173,7 +173,8 @@ fn register(registry: &RegistryClient, args: &SchemaRegisterArgs) -> Outcome {
         registered => registered?,
     };
     let version = registered.version.map(|version| format!(" version {version}")).unwrap_or_default();
-    print_text(&format!("{subject}{version} has id {}\n", registered.id))
+    let result = json!({ "subject": subject, "version": registered.version, "id": registered.id });
+    print_result(args.output, &result, &format!("{subject}{version} has id {}\n", registered.id))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use client::{ClientError, Cluster, PartitionMetadata, StartOffset, TopicMetadata
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use serde::Serialize;
+use serde_json::json;
 
 use self::apply::TopicApplyArgs;
 use crate::admin::configs::{self, ResourceType};
@@ -21,7 +22,7 @@ use crate::error::{Outcome, add_failure};
 use crate::quorum_loss::warn_if_stale;
 use crate::reassignment::{self, WaitArgs};
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, commas, or_empty, print_as, print_text};
+use crate::terminal_output::{Format, OutputArgs, Results, commas, or_empty, print_as, print_result, print_text};
 use crate::value_parsers::config_entry;
 
 /// The maximum number of topics that `topic list` warns about by name.
@@ -67,6 +68,8 @@ pub(crate) struct TopicCreateArgs {
     /// Do not fail if the topic already exists
     #[arg(long)]
     pub(crate) if_not_exists: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -97,6 +100,8 @@ pub(crate) struct TopicGrowArgs {
     /// New total partition count; this changes which partition a key maps to
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub(crate) partitions: i32,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -119,6 +124,8 @@ pub(crate) struct TopicAlterArgs {
     pub(crate) replication_factor: Option<NonZeroUsize>,
     #[command(flatten)]
     pub(crate) wait: WaitArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -131,6 +138,8 @@ pub(crate) struct TopicPurgeArgs {
     /// Delete only the records before this offset
     #[arg(long, value_name = "OFFSET", requires = "partition", value_parser = clap::value_parser!(i64).range(0..))]
     pub(crate) before: Option<i64>,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 #[derive(Debug, Args)]
@@ -141,6 +150,8 @@ pub(crate) struct TopicDeleteArgs {
     /// Do not fail if a topic does not exist
     #[arg(long)]
     pub(crate) if_exists: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
 }
 
 pub(crate) async fn run(cluster: &Cluster, subcommand: &TopicCommand) -> Outcome {
@@ -170,7 +181,8 @@ async fn create(cluster: &Cluster, args: &TopicCreateArgs) -> Outcome {
     };
     let topic = match topics::create(cluster, topic, false).await {
         Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) && args.if_not_exists => {
-            return print_text(&format!("topic {} already exists\n", args.name));
+            let result = json!({ "name": args.name, "created": false });
+            return print_result(args.output, &result, &format!("topic {} already exists\n", args.name));
         }
         created => created?,
     };
@@ -184,7 +196,13 @@ async fn create(cluster: &Cluster, args: &TopicCreateArgs) -> Outcome {
             plural(replicas.into())
         ));
     }
-    print_text(&format!("{line}\n"))
+    let result = json!({
+        "name": topic.name,
+        "created": true,
+        "partitions": (topic.num_partitions > 0).then_some(topic.num_partitions),
+        "replication_factor": (topic.replication_factor > 0).then_some(topic.replication_factor),
+    });
+    print_result(args.output, &result, &format!("{line}\n"))
 }
 
 #[derive(Serialize)]
@@ -371,7 +389,8 @@ fn format_description(topic: &DescribedTopic) -> String {
 
 async fn grow(cluster: &Cluster, args: &TopicGrowArgs) -> Outcome {
     topics::add_partitions(cluster, &args.name, args.partitions, None, false).await?;
-    print_text(&format!("topic {} now has {} partitions\n", args.name, args.partitions))
+    let result = json!({ "name": args.name, "partitions": args.partitions });
+    print_result(args.output, &result, &format!("topic {} now has {} partitions\n", args.name, args.partitions))
 }
 
 async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
@@ -381,18 +400,29 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
     if let Some(factor) = args.replication_factor {
         reassignment::replication_factor::validate(cluster, &args.name, factor).await?;
     }
+    let (name, is_text) = (&args.name, args.output.output == Format::Table);
+    let report = |line: String| if is_text { print_text(&(line + "\n")) } else { Ok(()) };
+    let configs: BTreeMap<_, _> = changes.iter().cloned().collect();
     // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
     if !changes.is_empty() {
-        configs::alter(cluster, ResourceType::Topic, &args.name, changes, false).await?;
-        print_text(&format!("updated the configuration of topic {}\n", args.name))?;
+        configs::alter(cluster, ResourceType::Topic, name, changes, false).await?;
+        report(format!("updated the configuration of topic {name}"))?;
     }
     if let Some(partitions) = args.partitions {
-        grow(cluster, &TopicGrowArgs { name: args.name.clone(), partitions }).await?;
+        topics::add_partitions(cluster, name, partitions, None, false).await?;
+        report(format!("topic {name} now has {partitions} partitions"))?;
     }
-    match args.replication_factor {
-        Some(factor) => reassignment::replication_factor::run(cluster, &args.name, factor, args.wait).await,
-        None => Ok(()),
+    if let Some(factor) = args.replication_factor {
+        report(reassignment::replication_factor::run(cluster, name, factor, args.wait).await?)?;
     }
+    let result = json!({
+        "name": name,
+        "configs": configs,
+        "partitions": args.partitions,
+        "replication_factor": args.replication_factor,
+        "complete": args.replication_factor.is_none() || !args.wait.no_wait,
+    });
+    print_result(args.output, &result, "")
 }
 
 async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
@@ -407,10 +437,13 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
         .into_iter()
         .map(|topic_partition| (topic_partition, args.before.unwrap_or(delete_records::ALL)))
         .collect();
-    let mut outcome = Ok(());
+    let (mut outcome, mut results) = (Ok(()), Results::new(args.output));
     for (topic_partition, result) in delete_records::delete(cluster, &before).await? {
         match result {
-            Ok(start_offset) => print_text(&format!("{topic_partition} now starts at offset {start_offset}\n"))?,
+            Ok(start_offset) => results.add(
+                json!({ "topic": args.name, "partition": topic_partition.partition, "first_offset": start_offset }),
+                &format!("{topic_partition} now starts at offset {start_offset}"),
+            )?,
             // The response has no message.
             Err(ClientError::Kafka { what, code: code @ ErrorCode::POLICY_VIOLATION, .. }) => {
                 let message = Some("the topic has ottla.deletion.protection, or cleanup.policy=compact".into());
@@ -419,19 +452,19 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
             Err(error) => add_failure(&mut outcome, error),
         }
     }
-    outcome
+    results.finish(outcome)
 }
 
 async fn delete(cluster: &Cluster, args: &TopicDeleteArgs) -> Outcome {
-    let mut outcome = Ok(());
+    let (mut outcome, mut results) = (Ok(()), Results::new(args.output));
     for (name, result) in topics::delete(cluster, &args.names).await? {
         match result {
-            Ok(()) => print_text(&format!("deleted topic {name}\n"))?,
+            Ok(()) => results.add(json!({ "name": name, "deleted": true }), &format!("deleted topic {name}"))?,
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) && args.if_exists => {
-                print_text(&format!("topic {name} does not exist\n"))?;
+                results.add(json!({ "name": name, "deleted": false }), &format!("topic {name} does not exist"))?;
             }
             Err(error) => add_failure(&mut outcome, error),
         }
     }
-    outcome
+    results.finish(outcome)
 }

@@ -18,7 +18,7 @@ use crate::error::{Failure, Outcome, add_failure};
 use crate::small_file::read_text;
 use crate::static_users;
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, or_empty, print_as, print_text};
+use crate::terminal_output::{OutputArgs, Results, or_empty, print_as};
 
 /// The maximum size of a password read from standard input.
 const PASSWORD_MAX_BYTES: u64 = 64 << 10;
@@ -38,6 +38,8 @@ pub(crate) enum UserCommand {
         /// User names
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Create and update users, ACLs and quotas from Strimzi KafkaUser resources
     Apply(UserApplyArgs),
@@ -105,7 +107,11 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &UserCommand) -> Outcome 
             true => set_password(cluster, args, "changed").await,
             false => Err(unknown_user_error(cluster, &args.name, "change the password").await),
         },
-        UserCommand::Delete { names } => delete(cluster, names).await,
+        UserCommand::Delete { names, output } => {
+            let mut results = Results::new(*output);
+            let outcome = delete(cluster, names, &mut results).await;
+            results.finish(outcome)
+        }
         UserCommand::Apply(args) => apply::run(cluster, args).await,
     }
 }
@@ -204,7 +210,7 @@ fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     Ok(Secret::new(password))
 }
 
-async fn delete(cluster: &Cluster, names: &[String]) -> Outcome {
+async fn delete(cluster: &Cluster, names: &[String], results: &mut Results) -> Outcome {
     let connection = cluster.any().await?;
     let mut outcome = Ok(());
     for name in names {
@@ -216,10 +222,13 @@ async fn delete(cluster: &Cluster, names: &[String]) -> Outcome {
             scram::alter(&connection, name, &[], &[mechanism]).await?;
         }
         let principal = format!("User:{name}");
-        print_text(&format!(
-            "deleted user {name}; to remove the user's ACLs too, run `ottla acl remove {}`\n",
-            ShellOperand(crate::acl::short_principal(&principal))
-        ))?;
+        results.add(
+            serde_json::json!({ "name": name }),
+            &format!(
+                "deleted user {name}; to remove the user's ACLs too, run `ottla acl remove {}`",
+                ShellOperand(crate::acl::short_principal(&principal))
+            ),
+        )?;
     }
     outcome
 }
