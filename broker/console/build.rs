@@ -1,4 +1,4 @@
-//! Strips comments from the console's assets. Comments make up a seventh of the bytes, and browsers do not need them.
+//! Strips comments and indentation from the console's assets. They make up a fifth of the bytes, and browsers do not need them.
 
 use std::path::Path;
 use std::{env, fs, io};
@@ -14,16 +14,15 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// Removes lines that contain only a comment. Assumes that no line of a multi-line string in a script looks like a
-/// comment.
+/// Removes indentation, and lines that are empty or contain only a comment. Assumes that no string spans several lines.
 fn without_comments(text: &str) -> String {
     let (mut kept, mut in_comment) = (String::with_capacity(text.len()), false);
     for line in text.lines() {
         let trimmed = line.trim();
         // Keep a line on which code follows the closing `*/`, as it may after a type annotation.
         let opens_comment = trimmed.starts_with("/*") && trimmed.find("*/").is_none_or(|end| end + 2 == trimmed.len());
-        if !(in_comment || opens_comment || trimmed.starts_with("//")) {
-            kept.push_str(line);
+        if !(in_comment || opens_comment || trimmed.starts_with("//") || trimmed.is_empty()) {
+            kept.push_str(trimmed);
             kept.push('\n');
         }
         in_comment = (in_comment || opens_comment) && !trimmed.ends_with("*/");

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::Guard;
+use client::health::{self, Finding};
 use state::cluster::Image;
 
 use crate::authn::Authenticators;
@@ -163,6 +164,17 @@ impl Broker {
     /// The authenticators that verify clients on each listener.
     pub(crate) fn authn(&self) -> &Arc<Authenticators> {
         &self.authn
+    }
+
+    /// Checks when the certificates of this broker's listeners expire.
+    pub(crate) fn check_certificates(&self) -> Vec<Finding> {
+        let (mut findings, now_seconds) = (Vec::new(), crate::clock::wall_ms() / 1000);
+        for certificates in self.authn.certificates() {
+            let (tls, owner) =
+                (certificates.tls(), format!("listener {} of broker {}", certificates.listener(), self.node_id()));
+            findings.extend(tls.certificates().iter().map(|one| health::certificate(&owner, one, now_seconds)));
+        }
+        findings
     }
 
     /// The authorizer, which checks operations against the ACLs.

@@ -22,8 +22,6 @@ const MIN_ISR: &str = "min.insync.replicas";
 /// The resource type codes of DescribeConfigs.
 const TOPIC_RESOURCE_TYPE: i8 = 2;
 pub(crate) const BROKER_RESOURCE_TYPE: i8 = 4;
-/// The settings that list the controllers.
-const CONTROLLER_LIST_KEYS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
 
 /// The cluster's membership.
 pub(crate) struct Membership {
@@ -102,15 +100,6 @@ pub(crate) async fn min_isrs(
         found.extend(values.into_iter().filter_map(|(topic, value)| Some((topic, value.parse().ok()?))));
     }
     found
-}
-
-/// Returns the controllers listed in a broker's configuration, or an empty list if they cannot be read.
-pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) -> Vec<String> {
-    let lists = broker_settings(connection, broker_id, &CONTROLLER_LIST_KEYS).await;
-    let entries = |list: &str| -> Vec<String> {
-        list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
-    };
-    lists.iter().map(|list| entries(list)).max_by_key(Vec::len).unwrap_or_default()
 }
 
 /// Returns a broker's values for `keys`, or an empty list if they cannot be read.

@@ -3,10 +3,13 @@
 use client::Cluster;
 use protocol::ErrorCode;
 use serde_json::{Value, json};
+use test_support::binary_under_test::ottla;
 use test_support::broker_process::BrokerProcess;
 use test_support::http_client::{HttpResponse, send};
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
+
+use crate::share_groups::until_equal;
 
 /// A timeout that is longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;
@@ -46,6 +49,15 @@ async fn console_shows_transaction_outcome_of_records() {
     assert_eq!(read(""), ["\"kept\" \"committed\""]);
     let all = ["\"kept\" \"committed\"", "commit", "\"void\" \"aborted\"", "abort", "\"open\" \"pending\""];
     assert_eq!(read("&isolation=read_uncommitted"), all);
+
+    let listed = api_json(&broker, "GET", "transactions", "");
+    let open = &listed["transactions"][0];
+    assert_eq!(
+        json!([listed["complete"], open["id"], open["state"], open["partitions"]]),
+        json!([true, "a", "Ongoing", {"t": [0]}])
+    );
+    assert_eq!(producer.end(true).await, ErrorCode::NONE);
+    until_equal(json!([]), async || api_json(&broker, "GET", "transactions", "")["transactions"].clone()).await;
 }
 
 #[test]
@@ -164,6 +176,14 @@ fn single_record_is_fetched_untruncated_by_offset() {
 }
 
 #[test]
+fn search_finds_text_that_json_has_escaped() {
+    let broker = BrokerProcess::start(&[]);
+    api(&broker, "POST", "topics", r#"{"name": "t", "partitions": 1}"#);
+    api(&broker, "POST", "topics/t/messages", &json!({ "value": r#"{"name": "M\u00fcller"}"# }).to_string());
+    assert!(api(&broker, "GET", "topics/t/messages?contains=M%C3%BCller", "").body.contains(r#""offset":0"#));
+}
+
+#[test]
 fn broker_settings_hide_secrets() {
     let broker = BrokerProcess::start(&["num.partitions=7", "ssl.key.password=hunter2"]);
     let id = &api_json(&broker, "GET", "me", "")["node_id"];
@@ -187,4 +207,67 @@ fn user_without_cluster_permissions_is_identified_but_cannot_read_broker_setting
     assert_eq!((&me["principal"], &me["can"]["describe_cluster"]), (&json!("User:ANONYMOUS"), &json!(false)), "{me}");
     assert_eq!(api(&broker, "GET", &format!("brokers/{}/settings", me["node_id"]), "").status, 403);
     assert_eq!(api_json(&broker, "GET", "groups", "")["complete"], true);
+    for (method, path, body) in [
+        ("PATCH", "brokers/1/settings", r#"{"message.max.bytes": "1"}"#),
+        ("GET", "groups/g/settings", ""),
+        ("PATCH", "groups/g/settings", r#"{"share.delivery.count.limit": "3"}"#),
+        ("GET", "storage", ""),
+        ("GET", "backup", ""),
+        ("GET", "backup/points", ""),
+        ("POST", "backup/points", "{}"),
+        ("POST", "backup/verify", "{}"),
+        ("POST", "backup/restore", r#"{"topic": "t"}"#),
+        ("GET", "connectors/0/c", ""),
+        ("PUT", "connectors/0/c", "{}"),
+        ("POST", "connectors/0", r#"{"name": "c", "config": {}}"#),
+    ] {
+        assert_eq!(api(&broker, method, path, body).status, 403, "{method} {path}");
+    }
+    let doctor = ottla().args(["doctor", "--read-only", "-b", &broker.address]).output().unwrap().stdout;
+    assert!(String::from_utf8(doctor).unwrap().contains("stalled queues were not checked on broker"));
+    assert!(!broker.log().contains("remove nodes"), "{}", broker.log());
+}
+
+#[test]
+fn settings_of_brokers_and_groups_are_changed_and_reset() {
+    let broker = BrokerProcess::start(&[]);
+    let own = format!("brokers/{}/settings", api_json(&broker, "GET", "me", "")["node_id"]);
+    let cluster_wide = format!("{own}?cluster=true");
+    for (path, name, value, expected) in [
+        (&*cluster_wide, "message.max.bytes", json!("2000000"), json!(["2000000", "cluster"])),
+        (&own, "message.max.bytes", json!("3000000"), json!(["3000000", "broker"])),
+        (&own, "message.max.bytes", Value::Null, json!(["2000000", "cluster"])),
+        ("groups/g/settings", "share.delivery.count.limit", json!("3"), json!(["3", "group"])),
+        ("groups/g/settings", "share.delivery.count.limit", Value::Null, json!(["5", "default"])),
+    ] {
+        let changed = api_json(&broker, "PATCH", path, &json!({ name: value }).to_string());
+        let found =
+            changed["settings"].as_array().expect("settings").iter().find(|entry| entry["name"] == name).unwrap();
+        assert_eq!(json!([found["value"], found["source"]]), expected, "{path}");
+    }
+    for (path, body) in
+        [(&*own, r#"{"node.id": "7"}"#), ("groups/g/settings", r#"{"share.delivery.count.limit": "x"}"#)]
+    {
+        assert_eq!(api(&broker, "PATCH", path, body).status, 400, "{body}");
+    }
+}
+
+#[tokio::test]
+async fn storage_names_the_replica_in_which_the_scrubber_found_corruption() {
+    let broker = BrokerProcess::start(&["ottla.log.scrub.interval.ms=1000"]);
+    api(&broker, "POST", "topics", r#"{"name": "t", "partitions": 1}"#);
+    for value in ["needle", "other"] {
+        assert_eq!(api(&broker, "POST", "topics/t/messages", &json!({ "value": value }).to_string()).status, 200);
+    }
+    let status = || api_json(&broker, "GET", "storage", "")["brokers"][0]["status"].clone();
+    until_equal(true, async || status()["last_pass_ms"].is_i64()).await;
+    assert_eq!(status()["replicas"], json!([]));
+    let path = broker.data_dir().join("t-0/00000000000000000000.log");
+    let position = std::fs::read(&path).unwrap().windows(6).position(|bytes| bytes == b"needle").unwrap();
+    let file = std::fs::File::options().write(true).open(&path).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&file, b"N", position as u64).unwrap();
+    file.sync_all().unwrap();
+    until_equal(json!([{ "topic": "t", "partition": 0, "state": "corrupt" }]), async || status()["replicas"].clone())
+        .await;
+    assert_eq!(status()["corruptions"], 1);
 }

@@ -10,7 +10,7 @@ use client::{
 use protocol::records::Codec;
 use serde_json::json;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::http_client::get;
+use test_support::http_client::{get, send};
 use test_support::topics::{create_topic, now_ms, record};
 
 use crate::share_groups::{configure, deliveries, describe, join, run, start, start_with, take, until_equal};
@@ -41,6 +41,12 @@ fn text(bytes: &Option<Bytes>) -> &str {
 /// The original offset and the value of each dead-letter record.
 fn offsets_and_values(records: &[FetchedRecord]) -> Vec<String> {
     records.iter().map(|record| format!("{}:{}", text(&record.headers[2].1), text(&record.value))).collect()
+}
+
+fn replay_in_console(broker: &BrokerProcess, offsets: std::ops::Range<i64>, overwrite_keys: bool) -> serde_json::Value {
+    let records: Vec<_> = offsets.map(|offset| json!({ "partition": 0, "offset": offset })).collect();
+    let body = json!({ "records": records, "overwrite_keys": overwrite_keys }).to_string();
+    serde_json::from_str(&send(&broker.http_address(), "POST", "/api/topics/dlq.jobs/replay", &body).body).unwrap()
 }
 
 fn metric(broker: &BrokerProcess, name: &str) -> u64 {
@@ -217,6 +223,12 @@ async fn replay_prefers_the_original_then_the_copy_and_invents_no_tombstone() {
     assert!(error.contains("offset 0 of jobs-0 is gone") && error.contains("skipped 1 of"), "{error}");
     assert_eq!(replayed(), "3()1()2()4(trace=t)");
 
+    let report = replay_in_console(&broker, 0..6, false);
+    assert_eq!(json!([report["replayed"], report["complete"]]), json!([{"jobs": 4}, true]));
+    let reasons = report["skipped"].to_string();
+    assert!(reasons.contains("offset 0 of jobs-0 is gone") && reasons.contains("no such record"), "{reasons}");
+    assert_eq!(replayed(), "3()1()2()4(trace=t)".repeat(2));
+
     assert!(run(&broker, "replay jobs").unwrap_err().contains("its headers name no topic"));
     run(&broker, "topic delete jobs").unwrap();
     assert!(run(&broker, "replay dlq.jobs").unwrap_err().contains("partition jobs-0 does not exist"));
@@ -244,4 +256,9 @@ async fn replay_skips_what_is_aborted_or_too_large_or_would_replace_a_key() {
     assert!(run(&broker, "replay dlq.jobs").unwrap_err().contains("--overwrite-keys"));
     run(&broker, "replay dlq.jobs --overwrite-keys -z zstd --filter headers['__dlq.errors.offset']==1").unwrap();
     assert_eq!(run(&broker, "consume jobs -e --offset 5 --format %S,").unwrap(), "5,4,2097152,");
+
+    assert!(replay_in_console(&broker, 0..1, false)["skipped"].to_string().contains("jobs is compacted"));
+    let report = replay_in_console(&broker, 0..4, true);
+    let skipped: Vec<_> = report["skipped"].as_array().unwrap().iter().map(|record| &record["offset"]).collect();
+    assert_eq!(json!([report["replayed"], skipped]), json!([{"jobs": 2}, [1, 3]]), "{report}");
 }

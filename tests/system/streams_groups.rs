@@ -51,6 +51,8 @@ async fn group_gets_its_changelog_and_keeps_its_tasks_after_a_kill() {
     let shown: Value = serde_json::from_str(&send(&broker.http_address(), "GET", "/api/groups/app", "").body).unwrap();
     assert_eq!((&described["type"], &described["positions"][0]["lag"]), (&json!("streams"), &json!(2)));
     assert_eq!((&shown["protocol"], &shown["partitions"][0]["lag"]), (&json!("streams"), &json!(2)));
+    let task = json!({"subtopology": "0", "partition": 1, "role": "active", "state_lag": null});
+    assert_eq!(shown["members"][0]["tasks"][1], task);
     for group in [described, shown] {
         assert_eq!(group["members"][0]["assigned"], json!({"input": [0, 1]}));
     }

@@ -109,7 +109,8 @@ impl FilterInput<'_> {
 
 /// Whether `text` occurs in `json` as it is written, or in one of its strings once the escapes are decoded. Python's
 /// `json.dumps`, for one, escapes everything but ASCII.
-fn json_contains(json: &str, text: &str) -> bool {
+#[must_use]
+pub fn json_contains(json: &str, text: &str) -> bool {
     if json.contains(text) {
         return true;
     }

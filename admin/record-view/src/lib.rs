@@ -24,5 +24,5 @@ pub fn hex(bytes: &[u8]) -> String {
 }
 
 pub use coordinator_records::{Coordinator, DecodedRecord};
-pub use evaluate::{FilterInput, Part};
+pub use evaluate::{FilterInput, Part, json_contains};
 pub use filter::{FILTER_MAX_BYTES, Filter, FilterError};

@@ -70,10 +70,11 @@ export async function mutate(method, path, body) {
  * Streams a JSON Lines response.
  * @param {string} path
  * @param {AbortSignal} [signal]
+ * @param {unknown} [body] makes the request a POST
  * @returns {AsyncGenerator<any>}
  */
-export async function* streamJson(path, signal) {
-  const response = await request("GET", path, undefined, signal);
+export async function* streamJson(path, signal, body) {
+  const response = await request(body ? "POST" : "GET", path, body, signal);
   if (!response.body) return;
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";

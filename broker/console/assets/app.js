@@ -1,6 +1,7 @@
 // The router. A page is a function that fills `main`; `signal` cancels its work on navigation.
 
 import { ApiError, get } from "./api.js";
+import { showBackup } from "./backup.js";
 import { showBroker, showBrokers } from "./brokers.js";
 import { el } from "./dom.js";
 import { showHealth } from "./health.js";
@@ -12,6 +13,8 @@ import { showSchemas, showSubject } from "./schemas.js";
 import { showConnect } from "./connect.js";
 import { showConnectors } from "./connectors.js";
 import { showSecurity } from "./security.js";
+import { showStorage } from "./storage.js";
+import { showTransactions } from "./transactions.js";
 
 /** @typedef {(main: HTMLElement, signal: AbortSignal, name: string) => Promise<void>} Page */
 
@@ -21,6 +24,9 @@ const pages = {
   brokers: [showBrokers, showBroker],
   topics: [showTopics, showTopic],
   groups: [showGroups, showGroup],
+  transactions: [showTransactions],
+  storage: [showStorage],
+  backup: [showBackup],
   schemas: [showSchemas, showSubject],
   security: [showSecurity, showSecurity],
   connectors: [showConnectors],
@@ -38,9 +44,9 @@ let me = null;
 
 async function identify() {
   me ??= await get("me");
-  const [home, brokers] = document.querySelectorAll("header nav a");
+  const [home] = document.querySelectorAll("header nav a");
   home.textContent = me.can.describe_cluster ? "Health" : "Overview";
-  brokers.toggleAttribute("hidden", !me.can.describe_cluster);
+  for (const page of ["brokers", "storage", "backup"]) document.querySelector(`header a[href="#/${page}"]`)?.toggleAttribute("hidden", !me.can.describe_cluster);
   document.querySelector("header .principal")?.replaceChildren(el("span", null, me.anonymous ? "" : me.principal));
 }
 

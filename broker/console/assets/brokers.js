@@ -1,12 +1,11 @@
 // The brokers of the cluster, and the configuration of each.
 
-import { encode, get, poll } from "./api.js";
+import { get, poll } from "./api.js";
 import { staleNotice } from "./availability.js";
-import { IEC_UNITS, el, patch, prose, size, table } from "./dom.js";
+import { IEC_UNITS, el, patch, size, table } from "./dom.js";
+import { brokerSettings } from "./settings.js";
 
 const POLL_MS = 5000;
-/** @type {Record<string, string>} */
-const SOURCES = { default: "Default", static: "Static", cluster: "Dynamic (cluster)", broker: "Dynamic (broker)" };
 
 /** @type {import("./app.js").Page} */
 export async function showBrokers(main, signal) {
@@ -16,7 +15,7 @@ export async function showBrokers(main, signal) {
     patch(content, staleNotice(cluster), brokerTable(cluster));
   }
   await load();
-  main.replaceChildren(el("h1", null, "Brokers"), el("p", { class: "quiet" }, "Select a broker to view its configuration."), content);
+  main.replaceChildren(el("h1", null, "Brokers"), el("p", { class: "quiet" }, "Select a broker to view or edit its configuration."), content);
   poll(load, signal, POLL_MS, true);
 }
 
@@ -40,21 +39,6 @@ export function brokerTable(cluster) {
 
 /** @type {import("./app.js").Page} */
 export async function showBroker(main, signal, id) {
-  /** @type {{name: string, value: string | null, sensitive: boolean, read_only: boolean, source: string, means: string | null}[]} */
-  const all = (await get(`brokers/${encode(id)}/settings`, signal)).settings;
-  all.sort((a, b) => Number(a.source === "default") - Number(b.source === "default"));
-  const filter = /** @type {HTMLInputElement} */ (el("input", { type: "search", oninput: draw }));
-  const list = el("div");
-  function draw() {
-    const text = filter.value.trim().toLowerCase();
-    const rows = all.filter((config) => `${config.name} ${config.means ?? ""}`.toLowerCase().includes(text)).map((config) => [
-      el("div", null, el("code", null, config.name), el("div", { class: "quiet" }, prose(config.means ?? ""))),
-      config.sensitive ? el("em", { class: "quiet" }, "hidden") : el(config.source === "default" ? "span" : "strong", { class: "config-value" }, config.value || "–"),
-      el("div", null, SOURCES[config.source], config.read_only && el("div", { class: "quiet" }, "read-only")),
-    ]);
-    list.replaceChildren(rows.length ? table(["Name", "Value", "Source~"], rows) : el("p", { class: "empty" }, "No configs match the filter."));
-  }
-  draw();
-  main.replaceChildren(el("h1", null, `Broker ${id} configuration`),
-    el("div", { class: "actions" }, el("label", { class: "wide" }, "Filter by name or description", filter)), list);
+  const settings = await brokerSettings(id, signal);
+  main.replaceChildren(el("h1", null, `Broker ${id} configuration`), settings);
 }

@@ -1,6 +1,7 @@
 // The Kafka Connect page: connector status and actions.
 
 import { encode, get, mutate, poll } from "./api.js";
+import { openConnectorForm } from "./connector_form.js";
 import { count, el, patch, prose, table } from "./dom.js";
 import { attempt } from "./forms.js";
 
@@ -27,6 +28,7 @@ export async function showConnectors(main, signal) {
     const button = event.target instanceof Element && event.target.closest("button");
     const path = button && button.getAttribute("data-path");
     if (!path) return;
+    if (path.startsWith("form/")) return openConnectorForm(path.slice("form/".length), load);
     await attempt(result, async () => {
       await mutate("POST", `connectors/${path}`);
       await load();
@@ -57,11 +59,11 @@ function cluster(data, index) {
         task.state === "FAILED" && el("span", null, " ", button("Restart", `task ${task.id} of ${name}`, `${path}/tasks/${task.id}/restart`)),
         stackTrace("Stack trace", task.trace)))),
       el("div", { class: "actions" }, button("Restart", name, `${path}/restart`),
-        isPaused ? button("Resume", name, `${path}/resume`) : button("Pause", name, `${path}/pause`)),
+        isPaused ? button("Resume", name, `${path}/resume`) : button("Pause", name, `${path}/pause`), button("Edit", name, `form/${path}`)),
     ];
   });
   return el("section", null, el("h2", null, data.url),
-    data.problem && el("div", { class: "notice bad" }, el("p", null, data.problem)),
+    data.problem ? el("div", { class: "notice bad" }, el("p", null, data.problem)) : el("div", { class: "actions" }, button("New connector", `on ${data.url}`, `form/${index}`)),
     rows.length ? table(["Connector", "Type~", "State", "Tasks", "Actions"], rows) : !data.problem && el("p", { class: "empty" }, "This cluster has no connectors."),
     all.length > MAX_ROWS && el("p", { class: "quiet" }, prose(`${count(all.length - MAX_ROWS)} more connectors are not shown. Run \`ottla connector list\` to see them all.`)));
 }

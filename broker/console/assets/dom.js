@@ -137,6 +137,39 @@ export function utcTime(ms) {
   return ms < 0 ? "–" : ms > DATE_MAX_MS ? `${count(ms)} ms` : new Date(ms).toISOString().replace("T", " ").replace("Z", "");
 }
 
+/** @param {number | null | undefined} ms */
+export function age(ms) {
+  if (ms === null || ms === undefined) return "–";
+  const units = /** @type {[number, string][]} */ ([[86_400_000, "days"], [3_600_000, "h"], [60_000, "min"]]);
+  const [unit, name] = units.find(([one]) => ms >= 2 * one) ?? [1000, "s"];
+  return `${count(Math.round(ms / unit))} ${name}`;
+}
+
+/** @param {Record<string, number[]>} topics */
+export function partitionList(topics) {
+  const all = Object.entries(topics).filter(([, partitions]) => partitions.length).map(([topic, partitions]) => `${topic}: ${ranges(partitions)}`);
+  return all.length ? all.join("; ") : "None";
+}
+
+/** @param {number[]} numbers */
+function ranges(numbers) {
+  /** @type {[number, number][]} */
+  const spans = [];
+  for (const number of numbers.toSorted((a, b) => a - b)) {
+    const last = spans.at(-1);
+    if (last?.[1] === number - 1) last[1] = number;
+    else spans.push([number, number]);
+  }
+  return spans.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
+}
+
+/**
+ * A number with its noun: "1 record" or "2 records".
+ * @param {number} number
+ * @param {string} noun
+ */
+export const counted = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+
 /**
  * An inline SVG chart of recent values.
  * @param {number[]} values

@@ -2,9 +2,10 @@
 
 import { encode, get, poll } from "./api.js";
 import { lagOrder, lagText, partialGroupsNotice, staleNotice, warning } from "./availability.js";
-import { count, el, facts, patch, sparkline, table, utcTime } from "./dom.js";
+import { age, count, el, facts, partitionList, patch, sparkline, table, utcTime } from "./dom.js";
 import { deleteGroupForm, deleteOffsetsForm, resetForm } from "./group_changes.js";
 import { listing } from "./listing.js";
+import { groupSettings } from "./settings.js";
 
 const POLL_MS = 5000;
 const HISTORY_POLL_MS = 60_000;
@@ -90,6 +91,7 @@ export async function showGroup(main, signal, id) {
     history,
     tables,
     el("h2", null, "Actions"),
+    ...(group.protocol === "classic" ? [] : [groupSettings(path, group.protocol, signal)]),
     resetForm(path, topics, load),
     ...(topics.length ? [deleteOffsetsForm(path, topics, load)] : []),
     deleteGroupForm("Delete group", id, path),
@@ -146,35 +148,20 @@ function groupTables({ members, partitions, protocol }) {
     partitions.length > MAX_ROWS && el("p", { class: "quiet" }, `${count(partitions.length - MAX_ROWS)} more partitions with lower lag are not shown.`),
     el("h2", null, "Members"),
     members.length
-      ? table(["Client ID", "Host", "Assignment", "Member ID~"], members.slice(0, MAX_ROWS).map((/** @type {any} */ one) => [one.client_id, one.host.replace(/^\//, ""), assigned(one.assigned), el("code", null, one.id)]))
+      ? table(["Client ID", "Host", "Assignment", "Member ID~"], members.slice(0, MAX_ROWS).map((/** @type {any} */ one) => [one.client_id, one.host.replace(/^\//, ""), partitionList(one.assigned), el("code", null, one.id)]))
       : el("p", { class: "quiet" }, "The group has no active members."),
+    ...(protocol === "streams" ? [el("h2", null, "Tasks"), taskTable(members)] : []),
   ];
 }
 
-/** @param {Record<string, number[]>} topics */
-function assigned(topics) {
-  const all = Object.entries(topics).filter(([, partitions]) => partitions.length).map(([topic, partitions]) => `${topic}: ${ranges(partitions)}`);
-  return all.length ? all.join("; ") : "None";
-}
-
-/** @param {number[]} numbers */
-function ranges(numbers) {
-  /** @type {[number, number][]} */
-  const spans = [];
-  for (const number of numbers.toSorted((a, b) => a - b)) {
-    const last = spans.at(-1);
-    if (last?.[1] === number - 1) last[1] = number;
-    else spans.push([number, number]);
-  }
-  return spans.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
-}
-
-/** @param {number | null | undefined} ms */
-function age(ms) {
-  if (ms === null || ms === undefined) return "–";
-  const units = /** @type {[number, string][]} */ ([[86_400_000, "days"], [3_600_000, "h"], [60_000, "min"]]);
-  const [unit, name] = units.find(([one]) => ms >= 2 * one) ?? [1000, "s"];
-  return `${count(Math.round(ms / unit))} ${name}`;
+/** @param {any[]} members of a streams group */
+function taskTable(members) {
+  const tasks = members.flatMap((member) => (member.tasks ?? []).map((/** @type {any} */ task) => ({ ...task, client: member.client_id })));
+  // Those that are restoring their state come first.
+  tasks.sort((a, b) => (b.state_lag ?? 0) - (a.state_lag ?? 0) || a.subtopology.localeCompare(b.subtopology) || a.partition - b.partition);
+  const rows = tasks.slice(0, MAX_ROWS).map((task) => [`${task.subtopology}_${task.partition}`, task.role, task.client, count(task.state_lag)]);
+  return el("div", null, rows.length ? table(["Task", "Role", "Client ID", "#State lag"], rows) : el("p", { class: "quiet" }, "No tasks are assigned."),
+    tasks.length > MAX_ROWS && el("p", { class: "quiet" }, `${count(tasks.length - MAX_ROWS)} more tasks are not shown.`));
 }
 
 /** @param {{time_ms: number, lag: number}[]} samples */

@@ -1,15 +1,13 @@
 // The Health page: the findings of `ottla doctor`, with their remedies.
 
 import { ApiError, get, poll } from "./api.js";
-import { staleNotice } from "./availability.js";
 import { brokerTable } from "./brokers.js";
-import { IEC_UNITS, count, el, facts, patch, prose, size, table, utcTime } from "./dom.js";
+import { IEC_UNITS, count, el, facts, patch, size, table, utcTime } from "./dom.js";
+import { problemNotices, sentence } from "./findings.js";
 import { reassignmentNotice } from "./reassignments.js";
 
 const POLL_MS = 5000;
 const DAY_MS = 24 * 3600 * 1000;
-
-/** @typedef {{check: string, level: "ok" | "warn" | "fail", what: string, cure: string | null}} Finding */
 
 /** @type {import("./app.js").Page} */
 export async function showHealth(main, signal) {
@@ -37,18 +35,15 @@ export async function showHealth(main, signal) {
  * @param {HTMLElement | null} reassignments
  */
 function render(cluster, reassignments) {
-  /** @type {Finding[]} */
+  /** @type {import("./findings.js").Finding[]} */
   const findings = cluster.findings;
   const [failed, warned, passed] = ["fail", "warn", "ok"].map((level) => findings.filter((finding) => finding.level === level));
   const serving = cluster.nodes.filter((/** @type {any} */ node) => node.in_service).length;
   return el("div", null,
     el("h1", { class: `state ${failed.length || cluster.stale ? "bad" : warned.length ? "warn" : "good"}` },
       failed.length || cluster.stale ? "Cluster is unhealthy" : warned.length ? "Cluster has warnings" : "Cluster is healthy"),
-    staleNotice(cluster),
+    problemNotices(findings),
     el("div", null, reassignments),
-    el("div", { role: "status" }, [...failed, ...warned].map((finding) =>
-      el("div", { class: `notice ${finding.level === "fail" ? "bad" : "warn"}` },
-        el("p", null, el("strong", null, prose(capitalize(finding.what)))), finding.cure && el("p", null, prose(capitalize(finding.cure)), ".")))),
     facts(
       [cluster.stale ? "Brokers reachable" : "Brokers online",
         el("span", { class: (cluster.stale || serving < cluster.nodes.length) && "bad" }, count(serving), el("small", null, ` of ${count(cluster.nodes.length)}`))],
@@ -64,13 +59,10 @@ function render(cluster, reassignments) {
       return [one.listener, one.subject, `${utcTime(one.expires_ms).slice(0, 16)}, ${days < 0 ? "expired" : `in ${count(days)} days`}`];
     })),
     passed.length > 0 && el("details", { open: passed.length === findings.length }, el("summary", null, "Passed checks"),
-      el("ul", null, passed.map((finding) => el("li", null, prose(capitalize(finding.what)))))),
+      el("ul", null, passed.map((finding) => el("li", null, sentence(finding.what))))),
     el("p", { class: "quiet" }, `Ottla ${cluster.version} · Cluster ID ${cluster.cluster_id} · Reported by broker ${cluster.node_id}`),
   );
 }
 
 /** @param {number} bytes */
 const iecSize = (bytes) => size(bytes, IEC_UNITS);
-
-/** @param {string} text */
-const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);

@@ -1,4 +1,4 @@
-// Highlighted, foldable JSON. Tokens are shown as they were written: parsing would round large numbers and drop duplicate keys.
+// Highlighted, foldable JSON. Tokens are shown as they were written, apart from escaped letters: parsing would round large numbers and drop duplicate keys.
 
 import { el } from "./dom.js";
 
@@ -38,12 +38,19 @@ export function isJson(text) {
 }
 
 /**
+ * Decodes the escapes that some producers write for all non-ASCII characters. Other escapes stay, and so do lone surrogates.
+ * @param {string} text
+ */
+const unescaped = (text) => text.replace(/\\ud[89ab][\da-f]{2}\\ud[c-f][\da-f]{2}|\\u(?!00[0-9]|d[89a-f])[\da-f]{4}|\\./gi,
+  (escape) => (escape.length > 2 ? JSON.parse(`"${escape.toLowerCase()}"`) : escape));
+
+/**
  * @param {string} text
  * @param {boolean} isName
  */
 function token(text, isName) {
   const kind = text.startsWith('"') ? (isName ? "name" : "string") : /^-?\d/.test(text) ? "number" : /^[tfn]/.test(text) ? "literal" : null;
-  return kind ? [el("span", { class: `json-${kind}` }, visible(text))] : visible(text);
+  return kind ? [el("span", { class: `json-${kind}` }, visible(unescaped(text)))] : visible(text);
 }
 
 /**

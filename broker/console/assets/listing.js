@@ -18,11 +18,12 @@ const PAGE_ROWS = 100;
  * @template Row
  * @param {Column<Row>[]} columns the filter matches the first column
  * @param {string} emptyText shown when there are no rows
+ * @param {boolean} [startsDescending]
  */
-export function listing(columns, emptyText) {
+export function listing(columns, emptyText, startsDescending = false) {
   /** @type {Row[]} */
   let rows = [];
-  let [sortBy, isDesc, page] = [0, false, 0];
+  let [sortBy, isDesc, page] = [0, startsDescending, 0];
   const filter = /** @type {HTMLInputElement} */ (el("input", { type: "search", oninput: () => goToPage(0) }));
   const holder = el("div");
   const state = el("span", { class: "quiet", role: "status" });

@@ -5,6 +5,7 @@ import { idList, warning } from "./availability.js";
 import { commandButton } from "./commands.js";
 import { count, el, patch, table } from "./dom.js";
 import { HEADINGS, row } from "./record.js";
+import { openReplay } from "./replay.js";
 import { queryString, searchForm } from "./search_form.js";
 import { produceButton } from "./writing.js";
 
@@ -25,7 +26,8 @@ const LIMIT_MAX = 10_000;
  * @param {AbortSignal} signal
  * @param {URLSearchParams} initial the search in the page's URL
  */
-export function messages({ name, partitions }, signal, initial) {
+export function messages({ name, partitions, settings }, signal, initial) {
+  const isQueue = settings.some((/** @type {any} */ one) => one.name === "errors.deadletterqueue.group.enable" && one.value === "true");
   const numbers = partitions.map((/** @type {any} */ one) => String(one.partition));
   const results = resultTable(name, signal, run);
   const form = searchForm(numbers, initial, () => run(form.read(), LIMIT), results.stop);
@@ -43,7 +45,9 @@ export function messages({ name, partitions }, signal, initial) {
 
   results.read(form.read(), Math.min(Math.max(Math.trunc(Number(initial.get("limit"))) || LIMIT, 1), LIMIT_MAX));
   return el("section", { "aria-label": "Records" }, form.element,
-    el("div", { class: "actions" }, produceButton(name), commandButton(name, numbers.length === 1, results.view), results.exports),
+    el("div", { class: "actions" }, produceButton(name),
+      isQueue && el("button", { type: "button", onclick: () => openReplay(name, results.view().search) }, "Replay dead letters"),
+      commandButton(name, numbers.length === 1, results.view), results.exports),
     results.element);
 }
 

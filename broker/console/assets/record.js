@@ -4,6 +4,7 @@ import { ApiError, encode, streamJson } from "./api.js";
 import { copyButton } from "./clipboard.js";
 import { count, el, facts, table, utcTime } from "./dom.js";
 import { content, placeholder, preview, viewer } from "./payload.js";
+import { HEADER_PREFIX, origin } from "./replay.js";
 import { resendButton } from "./writing.js";
 
 export const HEADINGS = ["Timestamp (UTC)", "#Partition", "#Offset", "Key", "Value", "Actions"];
@@ -43,6 +44,27 @@ async function fetchRecord(topic, position, options, signal) {
 const loader = (topic, record) => (as) => fetchRecord(topic, record, { format: "jsonl", ...(as && { as }) });
 
 /**
+ * What "Resend" starts with: the record, readable and in hex, and where it goes. A dead letter stands for its original, whose
+ * headers and often key and value it lacks.
+ * @param {string} topic
+ * @param {any} position
+ * @returns {Promise<import("./writing.js").Resendable>}
+ */
+async function resendable(topic, position) {
+  const both = async (/** @type {Loader} */ load) => [await load(), await load("hex")];
+  const letter = await both(loader(topic, position));
+  const source = origin(letter[0]);
+  if (!source) return { topic, partition: position.partition, record: letter[0], bytes: letter[1] };
+  const hasCopy = Boolean(letter[1].key ?? letter[1].value);
+  const original = await both(loader(source.topic, source)).catch((error) => (hasCopy ? null : Promise.reject(error)));
+  // The topic may have been created again, with other records at the same offsets.
+  const isOriginal = original && (hasCopy ? ["key", "value"].every((part) => original[1][part]?.hex === letter[1][part]?.hex) : original[0].timestamp_ms <= letter[0].timestamp_ms);
+  if (!isOriginal && !hasCopy) throw new ApiError("This dead letter has no copy of its record, and the original is gone.");
+  const [record, bytes] = (isOriginal ? original : letter).map((one) => ({ ...one, headers: one.headers.filter((/** @type {any} */ { name }) => !name.startsWith(HEADER_PREFIX)) }));
+  return { topic: source.topic, partition: source.partition, record, bytes };
+}
+
+/**
  * @param {any} record
  * @param {string} topic
  * @param {string} as the display format of the search
@@ -62,7 +84,7 @@ export function row(record, topic, as) {
       length > 0 && el("details", null, el("summary", null, title), headers(record, () => load(as)))),
     el("div", { class: "actions small" },
       record.value && copyButton("Copy value", async () => content(record.value.cut ? (await load(as)).value : record.value)),
-      resendButton("Resend", topic, load)),
+      resendButton("Resend", () => resendable(topic, record))),
   ];
 }
 
@@ -83,11 +105,9 @@ function transaction(record) {
  * @param {any} record
  */
 function deadLetter(record) {
-  const [topic, partition, offset, group, deliveries, message] = ["topic", "partition", "offset", "group", "delivery.count", "message"].map((name) => {
-    const value = record.headers.find((/** @type {any} */ header) => header.name === `__dlq.errors.${name}`)?.value;
-    return value ? content(value) : "";
-  });
-  if (!topic || !group || !/^\d+$/.test(partition) || !/^\d+$/.test(offset)) return false;
+  const source = origin(record);
+  if (!source) return false;
+  const { topic, partition, offset, group, deliveries, message } = source;
   return el("p", null, el("span", { class: "state warn" }, "Dead letter"), ` ${message} `,
     "Group ", el("a", { href: `#/groups/${encode(group)}` }, group), " gave up on ",
     el("a", { href: `#/topics/${encode(topic)}/records/${partition}/${offset}` }, `${topic}, partition ${partition}, offset ${offset}`),
@@ -120,7 +140,7 @@ export async function recordPage(topic, position, signal) {
     (record[name].bytes ? viewer(record[name], async () => (await load())[name]) : placeholder("empty"));
   return [
     el("div", null, summary, deadLetter(record)),
-    el("div", { class: "actions" }, resendButton("Edit and resend", topic, load), copyButton("Copy link", () => location.href),
+    el("div", { class: "actions" }, resendButton("Edit and resend", () => resendable(topic, record)), copyButton("Copy link", () => location.href),
       copyButton("Copy record as JSON", async () => JSON.stringify(await load())),
       el("span", null, el("a", { href: `api/${recordPath(topic, record, { format: "jsonl" })}`, download: "" }, "Download")), transaction(record)),
     part("Key", record.key ? fullView("key") : placeholder("null")),

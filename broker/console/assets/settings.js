@@ -1,39 +1,83 @@
-// A topic's Configuration tab: each config's value, description and default.
+// The configuration of a topic, a group or a broker: each config's value, description and source, and its editor.
 
-import { encode, mutate } from "./api.js";
+import { encode, get, mutate } from "./api.js";
 import { el, prose, table } from "./dom.js";
-import { attempt } from "./forms.js";
+import { attempt, select } from "./forms.js";
 
-const SOURCES = { topic: "topic override", broker: "broker config", default: "" };
+/** @typedef {{name: string, value: string | null, default?: string | null, source: string, means: string | null, sensitive?: boolean, read_only?: boolean}} Setting */
+/** Null removes the override. `isCluster` selects the default of all brokers. @typedef {(setting: string, value: string | null, isCluster: boolean) => void} Alter */
 
-/** @typedef {{name: string, value: string | null, default: string | null, source: keyof typeof SOURCES, means: string}} Setting */
+/** @type {Record<string, string>} */
+const OVERRIDE_SOURCES = { topic: "topic override", group: "group override", broker: "broker config" };
+/** @type {Record<string, string>} */
+const BROKER_SOURCES = { default: "Default", static: "Static", cluster: "Dynamic (cluster)", broker: "Dynamic (broker)" };
 
 /** @param {{name: string, settings: Setting[]}} topic */
-export function settings({ name, settings: all }) {
+export const topicSettings = ({ name, settings }) => editor(`topics/${encode(name)}/settings`, settings, false);
+
+/**
+ * @param {string} id
+ * @param {AbortSignal} signal
+ */
+export async function brokerSettings(id, signal) {
+  const path = `brokers/${encode(id)}/settings`;
+  return editor(path, (await get(path, signal)).settings, true);
+}
+
+/**
+ * A section that loads the group's configs when it is opened.
+ * @param {string} groupPath
+ * @param {string} protocol
+ * @param {AbortSignal} signal
+ */
+export function groupSettings(groupPath, protocol, signal) {
+  const [path, content] = [`${groupPath}/settings`, el("div")];
+  // The configs of other group types have no effect on this group.
+  const applies = (/** @type {Setting} */ { name }) => name.startsWith(`${protocol}.`) || (protocol === "share" && name.startsWith("errors."));
+  const ontoggle = () => attempt(content, async () => editor(path, (await get(path, signal)).settings, false, applies));
+  return el("details", { ontoggle }, el("summary", null, "Configuration"), content);
+}
+
+/**
+ * @param {string} path
+ * @param {Setting[]} all
+ * @param {boolean} isBroker
+ * @param {(config: Setting) => boolean} [isShown]
+ */
+function editor(path, all, isBroker, isShown = () => true) {
   const filter = /** @type {HTMLInputElement} */ (el("input", { type: "search", oninput: () => draw() }));
   const list = el("div");
   const result = el("p", { role: "status" });
+  const isSet = (/** @type {Setting} */ { source }) => (isBroker ? source !== "default" : ["topic", "group"].includes(source));
 
-  /**
-   * @param {string} setting
-   * @param {string | null} value null removes the topic override
-   */
-  function alter(setting, value) {
+  /** @type {Alter} */
+  function alter(setting, value, isCluster) {
     attempt(result, async () => {
-      all = (await mutate("PATCH", `topics/${encode(name)}/settings`, { [setting]: value })).settings;
+      all = (await mutate("PATCH", isCluster ? `${path}?cluster=true` : path, { [setting]: value })).settings;
       draw();
       // Restore focus for keyboard users.
       /** @type {HTMLElement | null} */ (list.querySelector(`[aria-label="Edit ${CSS.escape(setting)}"]`))?.focus();
-      return value === null ? `${setting} was reset to its default.` : `${setting} was set to ${value}.`;
-    });
+      const config = all.find(({ name }) => name === setting);
+      if (value === null) return `${setting} was reset to its default.`;
+      if (isCluster && config?.source === "broker") return `${setting} was set for the cluster, but this broker keeps its own value.`;
+      return `${setting} was set${config?.sensitive ? "" : ` to ${value}`}.`;
+    }).then(() => result.scrollIntoView({ block: "nearest" }));
+  }
+
+  /** @param {Setting} config */
+  function row(config) {
+    const name = el("div", null, el("code", null, config.name), el("div", { class: "quiet" }, prose(config.means ?? "")));
+    const value = config.sensitive ? el("em", { class: "quiet" }, "hidden") : el(isSet(config) ? "strong" : "span", null, config.value || "–");
+    const cell = el("div", { class: "config-value" }, value, " ", !isBroker && el("span", { class: "quiet" }, OVERRIDE_SOURCES[config.source]), " ",
+      !config.read_only && el("button", { type: "button", "aria-label": `Edit ${config.name}`, onclick: () => edit(cell, config, isBroker, alter) }, "Edit"));
+    return [name, cell, isBroker ? el("div", null, BROKER_SOURCES[config.source], config.read_only && el("div", { class: "quiet" }, "read-only")) : config.default || "–"];
   }
 
   function draw() {
     const text = filter.value.trim().toLowerCase();
-    const matches = all.filter((config) => `${config.name} ${config.means}`.toLowerCase().includes(text));
-    // Topic overrides come first.
-    matches.sort((a, b) => Number(b.source === "topic") - Number(a.source === "topic"));
-    list.replaceChildren(matches.length ? table(["Name", "Value", "Default~"], matches.map((config) => row(config, alter)))
+    const matches = all.filter((config) => isShown(config) && `${config.name} ${config.means ?? ""}`.toLowerCase().includes(text));
+    matches.sort((a, b) => Number(isSet(b)) - Number(isSet(a)));
+    list.replaceChildren(matches.length ? table(["Name", "Value", isBroker ? "Source~" : "Default~"], matches.map(row))
       : el("p", { class: "empty" }, all.length ? "No configs match the filter." : "You need the DESCRIBE_CONFIGS permission on this topic to view its configuration."));
   }
 
@@ -43,24 +87,23 @@ export function settings({ name, settings: all }) {
 }
 
 /**
+ * Turns a value into a form.
+ * @param {HTMLElement} cell
  * @param {Setting} config
- * @param {(setting: string, value: string | null) => void} alter
+ * @param {boolean} isBroker
+ * @param {Alter} alter
  */
-function row(config, alter) {
-  const shown = [
-    el(config.source === "topic" ? "strong" : "span", null, config.value || "–"), " ",
-    el("span", { class: "quiet" }, SOURCES[config.source]), " ",
-  ];
-  const cell = el("div", null, ...shown, el("button", { type: "button", "aria-label": `Edit ${config.name}`, onclick: () => edit() }, "Edit"));
-  function edit() {
-    const value = /** @type {HTMLInputElement} */ (el("input", { value: config.value ?? "", autocomplete: "off", spellcheck: "false", "aria-label": config.name }));
-    const save = (/** @type {Event} */ event) => {
-      event.preventDefault();
-      alter(config.name, value.value);
-    };
-    cell.replaceChildren(el("form", { onsubmit: save }, value, el("button", null, "Save"),
-      config.source === "topic" && el("button", { type: "button", onclick: () => alter(config.name, null) }, "Reset to default")));
-    value.focus();
-  }
-  return [el("div", null, el("code", null, config.name), el("div", { class: "quiet" }, prose(config.means ?? ""))), cell, config.default || "–"];
+function edit(cell, { name, value, source, sensitive }, isBroker, alter) {
+  // A secret is never shown, so saving its empty field would erase it.
+  const input = /** @type {HTMLInputElement} */ (el("input", { value: value ?? "", type: sensitive && "password", required: sensitive, autocomplete: "off", spellcheck: "false", "aria-label": name }));
+  const scope = select([["cluster", "All brokers"], ["broker", "This broker"]], { "aria-label": "Scope" });
+  if (source === "broker" || sensitive) scope.value = "broker";
+  const save = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    alter(name, input.value, isBroker && scope.value === "cluster");
+  };
+  const isDynamic = (isBroker ? ["broker", "cluster"] : ["topic", "group"]).includes(source);
+  cell.replaceChildren(el("form", { onsubmit: save }, input, isBroker && scope, el("button", null, "Save"),
+    isDynamic && el("button", { type: "button", onclick: () => alter(name, null, source === "cluster") }, "Reset to default")));
+  input.focus();
 }

@@ -3,17 +3,19 @@
 import { el } from "./dom.js";
 
 /**
- * Opens a dialog, and removes it from the page when it closes.
+ * Opens a dialog, and removes it from the page when it closes. Returns a signal that aborts then.
  * @param {string} title
  * @param {...import("./dom.js").Child} content
  */
 export function openDialog(title, ...content) {
-  const dialog = /** @type {HTMLDialogElement} */ (el("dialog", { "aria-label": title, onclose: () => dialog.remove() },
+  const closed = new AbortController();
+  const dialog = /** @type {HTMLDialogElement} */ (el("dialog", { "aria-label": title, onclose: () => { dialog.remove(); closed.abort(); } },
     el("div", { class: "actions" }, el("h2", null, title), el("button", { type: "button", onclick: () => dialog.close() }, "Close")),
     content));
   document.querySelector("main")?.append(dialog);
   dialog.showModal();
   dialog.querySelector("input")?.focus();
+  return closed.signal;
 }
 
 /**

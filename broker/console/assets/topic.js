@@ -9,7 +9,7 @@ import { listing } from "./listing.js";
 import { messages } from "./messages.js";
 import { replicationFactorForm } from "./reassignments.js";
 import { recordPage } from "./record.js";
-import { settings } from "./settings.js";
+import { topicSettings } from "./settings.js";
 
 /** @type {[string, string][]} */
 const TABS = [["", "Records"], ["/partitions", "Partitions"], ["/groups", "Consumer groups"], ["/settings", "Configuration"]];
@@ -24,7 +24,7 @@ export async function showTopic(main, signal, path) {
   const content = async () => {
     if (part === "partitions") return partitions(topic);
     if (part === "groups") return [await topicGroups(name, signal)];
-    if (part === "settings") return [settings(topic), ...dangerZone(topic)];
+    if (part === "settings") return [topicSettings(topic), ...dangerZone(topic)];
     if (part === "records" && offset) return recordPage(name, { partition, offset }, signal);
     return [messages(topic, signal, new URLSearchParams(/\?(.*)/.exec(location.hash)?.[1]))];
   };
@@ -47,6 +47,7 @@ function status(partition) {
 function partitions(topic) {
   const { partitions: all } = topic;
   const sum = (/** @type {(one: any) => number} */ of) => all.reduce((/** @type {number} */ total, /** @type {any} */ one) => total + (of(one) || 0), 0);
+  const isTiered = all.some((/** @type {any} */ one) => one.tiered_bytes !== null);
   const list = listing(/** @type {import("./listing.js").Column<any>[]} */ ([
     { title: "#Partition", value: (one) => one.partition },
     { title: "Status", value: (one) => status(one).label, show: (one) => el("span", { class: `state ${status(one).style}` }, status(one).label) },
@@ -55,13 +56,15 @@ function partitions(topic) {
     { title: "ISR~", value: (one) => one.isr.length, show: (one) => el("span", { class: one.isr.length < one.replicas.length && "state warn" }, one.isr.join(", ")) },
     { title: "#Start offset~", value: (one) => one.first_offset, show: (one) => count(one.first_offset) },
     { title: "#End offset", value: (one) => one.next_offset, show: (one) => count(one.next_offset) },
-    { title: "#Size~", value: (one) => one.bytes, show: (one) => size(one.bytes) },
+    { title: isTiered ? "#Local size~" : "#Size~", value: (one) => one.bytes, show: (one) => size(one.bytes) },
+    ...(isTiered ? [{ title: "#In the bucket~", value: (/** @type {any} */ one) => one.tiered_bytes, show: (/** @type {any} */ one) => size(one.tiered_bytes) }] : []),
   ]), "The topic has no partitions.");
   list.show(all);
   const summary = facts(
     ["Partitions", count(all.length)],
     ["Records (estimated)", all.some(isOffline) ? "unknown" : count(sum((one) => one.next_offset - one.first_offset))],
-    ["Size (one replica)", size(all.some((/** @type {any} */ one) => one.bytes === null) ? null : sum((one) => one.bytes))]);
+    [isTiered ? "Local size (one replica)" : "Size (one replica)", size(all.some((/** @type {any} */ one) => one.bytes === null) ? null : sum((one) => one.bytes))],
+    isTiered && ["In the bucket", size(sum((one) => one.tiered_bytes))]);
   return [summary, list.element, topic.internal ? "" : addPartitionsForm(topic), replicationFactorForm(topic)];
 }
 

@@ -22,19 +22,20 @@ export function produceButton(topic) {
   });
 }
 
+/** @typedef {{topic: string, partition: string, record: any, bytes: any}} Resendable */
+
 /**
  * @param {string} label
- * @param {string} topic
- * @param {import("./record.js").Loader} load
+ * @param {() => Promise<Resendable>} load
  */
-export function resendButton(label, topic, load) {
+export function resendButton(label, load) {
   return dialogButton(label, "Edit and resend", async () => {
-    const [record, bytes] = [await load(), await load("hex")];
+    const { topic, partition, record, bytes } = await load();
     const form = produceForm(topic, true);
     form.key.fill(record.key, bytes.key);
     form.value.fill(record.value, bytes.value);
     record.headers.forEach((/** @type {any} */ header, /** @type {number} */ index) => form.addHeader(header.name).fill(header.value, bytes.headers[index].value));
-    form.partition.value = record.partition;
+    form.partition.value = partition;
     return form.element;
   });
 }
@@ -54,7 +55,7 @@ function dialogButton(label, title, build) {
 }
 
 /**
- * @param {string} source the topic whose page is open
+ * @param {string} source the topic that the form starts with
  * @param {boolean} isResend
  */
 function produceForm(source, isResend) {

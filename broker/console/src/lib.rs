@@ -56,6 +56,12 @@ pub const ASSETS: &[Asset] = &[
     script("console/payload_field.js", asset!("payload_field.js")),
     script("console/json_view.js", asset!("json_view.js")),
     script("console/clipboard.js", asset!("clipboard.js")),
+    script("console/findings.js", asset!("findings.js")),
+    script("console/backup.js", asset!("backup.js")),
+    script("console/storage.js", asset!("storage.js")),
+    script("console/transactions.js", asset!("transactions.js")),
+    script("console/replay.js", asset!("replay.js")),
+    script("console/connector_form.js", asset!("connector_form.js")),
     Asset { path: "console/style.css", content_type: "text/css; charset=utf-8", text: asset!("style.css") },
 ];
 

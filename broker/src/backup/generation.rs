@@ -18,7 +18,7 @@ impl Backup {
     pub(super) async fn ensure_generation(&self, is_confirmed: bool) -> Result<(), BackupError> {
         let (archive, image) = (&self.remote.archive, self.cluster.image());
         if image.metadata_version() < MetadataVersion::V3 {
-            let remedy = "run `kafka-features upgrade --feature ottla.metadata.version=3`";
+            let remedy = "`ottla doctor` shows the command for that";
             return Err(BackupError::Failed(format!("backups start once the last upgrade is finalized; {remedy}")));
         }
         let Some(current) = image.backup() else {

@@ -63,7 +63,7 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
     if let Some(name) = report.waits_for {
         return Err(BackupError::Failed(format!(
             "generation {name} has no restore point yet, and may need any of them; wait for its cluster, or remove it with \
-             `ottla backup delete`"
+             `ottla backup delete {name}`"
         )));
     } else if report.deleted_objects > 0 {
         info!(
@@ -89,7 +89,7 @@ async fn check_other_generations(backup: &Backup) -> Result<(), BackupError> {
 
 /// Reports the generations that keep `ottla.restore=latest` from choosing this cluster's, or keep records too long.
 fn check_generations(backup: &Backup, state: &ClusterBackup, catalog: &Catalog) {
-    const DELETE: &str = "remove a generation that is not needed with `ottla backup delete`";
+    const DELETE: &str = "find a generation that is not needed with `ottla backup list`, and delete it";
     let (problems, own) = (&backup.remote.problems, &state.generation);
     let Some(newest) = catalog.points(own).last() else { return };
     // A cluster does not start a backup beside another's restore points, but two may have started at the same time.
@@ -105,7 +105,12 @@ fn check_generations(backup: &Backup, state: &ClusterBackup, catalog: &Catalog) 
     let oldest_ms = newest.time_ms.saturating_sub(backup.cluster.config().backup.retention_ms);
     let stale = catalog.generations.iter().find_map(|(name, points)| {
         let written_ms = points.last().map(|point| point.time_ms).or_else(|| generation_time_ms(name))?;
-        (written_ms < oldest_ms).then(|| format!("{name} was last written at {}; {DELETE}", format_time(written_ms)))
+        (written_ms < oldest_ms).then(|| {
+            format!(
+                "{name} was last written at {}; remove it with `ottla backup delete {name}`",
+                format_time(written_ms)
+            )
+        })
     });
     problems.set(Activity::StaleGenerationCheck, stale);
 }
@@ -113,7 +118,7 @@ fn check_generations(backup: &Backup, state: &ClusterBackup, catalog: &Catalog) 
 fn describe_other_cluster(newest: &PointKey) -> String {
     format!(
         "generation {} was last written at {}, so a restore needs ottla.restore.generation; give one of the clusters \
-         another prefix, and remove its generation with `ottla backup delete`",
+         another prefix, and delete its generation; `ottla backup list` shows both",
         newest.generation,
         format_time(newest.time_ms)
     )

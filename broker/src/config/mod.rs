@@ -25,7 +25,7 @@ pub(crate) use dynamic::client_metrics::{describe_client_metrics, validate_clien
 pub(crate) use dynamic::deletion_protection::{check_protected_retention, check_unprotected};
 pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_clock_problem, describe_default_broker, describe_new_topic,
-    describe_topic, describe_warning,
+    describe_status, describe_topic, describe_warning,
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
 pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings, check_dead_letter_topic};

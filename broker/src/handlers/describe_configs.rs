@@ -2,7 +2,7 @@
 //!
 //! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
-use client::health::{Finding, WARNING_KEY, corrupt_logs, offline_logs};
+use client::health::{Finding, Level, WARNING_KEY, corrupt_logs, offline_logs, rejected_writes};
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
@@ -14,6 +14,7 @@ use super::broker_loggers;
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, authorize_configs};
 use crate::config::{self, DescribedConfig};
 use crate::context::Context;
+use crate::partition::RepairStatus;
 
 /// The config type of an unknown key.
 const UNKNOWN_TYPE: i8 = 0;
@@ -24,7 +25,7 @@ type DescribeResult = Result<Vec<DescribedConfig>, (ErrorCode, String)>;
 
 pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
     let may_describe = || context.authorize_quietly(Operation::DescribeConfigs, Resource::CLUSTER);
-    if request.resources.iter().any(requests_warnings) && may_describe() {
+    if request.resources.iter().any(|resource| requests(resource, WARNING_KEY)) && may_describe() {
         context.broker.share_partitions().refresh_monitor().await;
     }
     let (with_synonyms, with_docs) = (request.include_synonyms, request.include_documentation);
@@ -41,7 +42,7 @@ pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) ->
         }
         let described = match resource.resource_type {
             TOPIC => describe_topic(&context, &resource.resource_name),
-            BROKER => describe_broker(&context, &resource.resource_name, requests_warnings(&resource)),
+            BROKER => describe_broker(&context, &resource),
             CLIENT_METRICS => describe_client_metrics(&context, &resource.resource_name),
             GROUP => describe_group(&context, &resource.resource_name),
             other => Err((ErrorCode::INVALID_REQUEST, format!("resource type {other} is not supported"))),
@@ -105,12 +106,12 @@ fn requests_only_the_registry(resource: &DescribeConfigsResource) -> bool {
     resource.configuration_keys.as_deref().is_some_and(|keys| keys == ["ottla.registry.listener"])
 }
 
-fn requests_warnings(resource: &DescribeConfigsResource) -> bool {
-    resource.configuration_keys.iter().flatten().any(|key| key == WARNING_KEY)
+fn requests(resource: &DescribeConfigsResource, name: &str) -> bool {
+    resource.configuration_keys.iter().flatten().any(|key| key == name)
 }
 
-fn describe_broker(context: &Context, name: &str, with_warnings: bool) -> DescribeResult {
-    let image = context.broker.image();
+fn describe_broker(context: &Context, resource: &DescribeConfigsResource) -> DescribeResult {
+    let (image, name) = (context.broker.image(), resource.resource_name.as_str());
     if name.is_empty() {
         return Ok(config::describe_default_broker(&image));
     }
@@ -120,7 +121,12 @@ fn describe_broker(context: &Context, name: &str, with_warnings: bool) -> Descri
             let cluster = context.broker.cluster();
             let mut entries = config::describe_broker(cluster.config_source(), &image, node_id);
             entries.extend(cluster.clock_problem().map(config::describe_clock_problem));
-            if with_warnings {
+            if requests(resource, RepairStatus::KEY) {
+                let may_describe = |topic: &str| context.authorize_quietly(Operation::Describe, Resource::topic(topic));
+                let status = serde_json::to_string(&context.broker.partitions().repair_status(may_describe));
+                entries.extend(status.map(|status| config::describe_status(RepairStatus::KEY, status)));
+            }
+            if requests(resource, WARNING_KEY) {
                 entries.extend(warnings(context).iter().take(WARNINGS_MAX).map(config::describe_warning));
             }
             Ok(entries)
@@ -146,7 +152,16 @@ fn warnings(context: &Context) -> Vec<Finding> {
     let partitions = context.broker.partitions();
     let logs =
         [report(partitions.offline_only_replicas(), offline_logs), report(partitions.corrupt_logs(), corrupt_logs)];
-    logs.into_iter().flatten().chain(registry).chain(context.broker.share_partitions().findings(may_describe)).collect()
+    let mut findings: Vec<_> = logs.into_iter().flatten().chain(registry).collect();
+    for dir in partitions.dirs() {
+        if let (reserve_bytes, true) = dir.space.reserve() {
+            let path = dir.log_dir.path().display().to_string();
+            findings.push(rejected_writes(context.broker.node_id(), &path, reserve_bytes));
+        }
+    }
+    findings.extend(context.broker.check_certificates().into_iter().filter(|finding| finding.level != Level::Ok));
+    findings.extend(context.broker.share_partitions().findings(may_describe));
+    findings
 }
 
 /// Describes a client metrics subscription, or returns the defaults if it does not exist.

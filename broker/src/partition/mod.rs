@@ -51,6 +51,7 @@ pub(crate) use registry::Partitions;
 pub(crate) use repair::only_replicas::run_open_retries;
 pub(crate) use repair::repair_state::RepairStage;
 pub(crate) use repair::scrubber::{SCRUB_STATS, run_scrubber};
+pub(crate) use repair::status::RepairStatus;
 pub(crate) use replica::change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use replica::follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
 pub(crate) use replica::leadership_transfer::LeadershipTransfer;

@@ -22,7 +22,7 @@ pub(crate) mod topics;
 pub(crate) mod transactions;
 
 use client::{ClientError, Connection};
-use protocol::messages::ApiVersionsRequest;
+use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 
 /// The broker-side timeout of admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 20_000;
@@ -34,12 +34,16 @@ pub(crate) async fn is_ottla(connection: &Connection) -> Result<bool, ClientErro
 
 /// The newest `ottla.metadata.version` that the broker supports, or `None` if it is not Ottla.
 pub(crate) async fn max_metadata_version(connection: &Connection) -> Result<Option<i16>, ClientError> {
+    let features = api_versions(connection).await?.supported_features;
+    let feature = features.iter().find(|feature| feature.name == client::health::METADATA_VERSION_FEATURE);
+    Ok(feature.map(|feature| feature.max_version))
+}
+
+pub(crate) async fn api_versions(connection: &Connection) -> Result<ApiVersionsResponse, ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),
         ..Default::default()
     };
-    let features = connection.send(&request).await?.supported_features;
-    let feature = features.iter().find(|feature| feature.name == client::health::METADATA_VERSION_FEATURE);
-    Ok(feature.map(|feature| feature.max_version))
+    connection.send(&request).await
 }

@@ -1,201 +1,147 @@
-//! Checks cluster membership, fault tolerance and consumer lag.
+//! Sends the requests for the checks of [`Survey`], which the console runs too.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use client::health::Topology;
-use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, fetch_committed, health};
+use client::health::{BrokerReport, Finding, GroupLags, Members, Survey};
+use client::{ClientError, Cluster, Connection, StartOffset, Target, TopicPartition, fetch_committed};
 use protocol::ErrorCode;
 use protocol::messages::backup::BackupResponse;
-use protocol::messages::list_groups::ListedGroup;
-use protocol::messages::metadata::MetadataResponse;
+use protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
+use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
-use security::escape::ShellOperand;
 use tokio::time::timeout;
 
 use super::advertised::ConnectedBroker;
-use super::report::Finding;
+use crate::CLIENT_ID;
 use crate::admin::groups::SHARE;
-use crate::admin::{partial_queries, share_groups};
-use crate::health::{Membership, listed_controllers, min_isrs};
+use crate::admin::{api_versions, is_ottla, partial_queries, share_groups};
+use crate::health::{Membership, min_isrs};
 
 /// The maximum number of groups to check for lag. Each takes several requests.
 const GROUPS_MAX: usize = 200;
 
-const CLUSTER_CHECK: &str = "cluster";
+/// Asks the `connected` brokers for everything but the groups.
+pub(super) async fn survey(
+    bootstrap: &str,
+    metadata: MetadataResponse,
+    connected: &[ConnectedBroker],
+    check_timeout: Duration,
+) -> Survey {
+    let mut survey = Survey {
+        bootstrap: bootstrap.to_owned(),
+        topic_count: metadata.topics.len(),
+        partition_count: metadata.topics.iter().map(|topic| topic.partitions.len()).sum(),
+        metadata,
+        min_isrs: Default::default(),
+        members: Ok(None),
+        reports: Vec::new(),
+        backup: Ok(None),
+        groups: None,
+    };
+    for broker in connected {
+        survey.reports.push(report(broker, check_timeout).await);
+    }
+    if let Some(ConnectedBroker { connection, .. }) = connected.first() {
+        survey.members = within(check_timeout, members(connection)).await;
+        let is_replicated = |partition: &MetadataResponsePartition| partition.replica_nodes.len() > 1;
+        survey.min_isrs = min_isrs(connection, &survey.metadata, is_replicated).await;
+        survey.backup = within(check_timeout, async { if_permitted(crate::backup::status(connection).await) }).await;
+    }
+    survey
+}
 
-/// Reports the active controller and any missing nodes, and returns the membership too.
-pub(super) async fn members(connection: &Connection, check_timeout: Duration) -> (Vec<Finding>, Option<Membership>) {
-    let warn = |message: String| vec![Finding::warn(CLUSTER_CHECK, message, "check the broker log")];
-    match timeout(check_timeout, Membership::query(connection)).await {
-        Ok(Ok(members)) => {
-            (health::members(&members.cluster.brokers, members.controller, &members.ms_since_contact), Some(members))
-        }
-        // The broker is too old to support DescribeCluster.
-        Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
-        Ok(Err(error)) => (warn(error.to_string()), None),
-        Err(_) => (warn(format!("timed out after {} ms", check_timeout.as_millis())), None),
+async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, ClientError>>) -> Result<T, String> {
+    let result = timeout(limit, request).await.map_err(|_| format!("timed out after {} ms", limit.as_millis()))?;
+    result.map_err(|error| error.to_string())
+}
+
+async fn report(
+    ConnectedBroker { node_id, connection, .. }: &ConnectedBroker,
+    check_timeout: Duration,
+) -> BrokerReport {
+    let (log_dirs, settings) =
+        (DescribeLogDirsRequest { topics: Some(Vec::new()) }, BrokerReport::settings_request(*node_id));
+    BrokerReport {
+        broker_id: *node_id,
+        log_dirs: within(check_timeout, connection.send(&log_dirs)).await,
+        settings: within(check_timeout, connection.send(&settings)).await.ok(),
+        versions: within(check_timeout, api_versions(connection)).await.ok(),
     }
 }
 
-/// Reports the state of the quorum and the impact of each node's failure. Returns no findings for a single node.
-pub(super) async fn fault_tolerance(
-    broker: &ConnectedBroker,
-    members: &Membership,
-    metadata: &MetadataResponse,
-) -> Vec<Finding> {
-    let (connection, voters) = (&broker.connection, &members.voters[..]);
-    let nodes = describe_nodes(connection).await.unwrap_or_default();
-    // With dynamic membership, the list does not say which nodes should vote.
-    let listed =
-        if nodes.has_dynamic_membership { Vec::new() } else { listed_controllers(connection, broker.node_id).await };
-    let min_isrs = min_isrs(connection, metadata, |partition| partition.isr_nodes.len() > 1).await;
-    let topology = Topology { metadata, min_isrs: &min_isrs, brokers: &members.cluster.brokers, voters };
-    if topology.nodes().len() < 2 && listed.len() < 2 {
-        return Vec::new();
-    }
-    let mut findings = if voters.is_empty() {
-        let remedy = "this check requires an active controller and the Describe permission on the cluster";
-        vec![Finding::warn("quorum", "the metadata quorum could not be described", remedy)]
-    } else {
-        health::quorum(voters, &listed)
+async fn members(connection: &Connection) -> Result<Option<Members>, ClientError> {
+    let Membership { cluster, controller, ms_since_contact, voters, .. } = match Membership::query(connection).await {
+        // The broker is too old to support DescribeCluster.
+        Err(ClientError::Unsupported { .. }) => return Ok(None),
+        membership => membership?,
     };
-    for id in nodes.nodes.iter().filter(|node| node.is_being_removed).map(|node| node.node_id) {
-        let remedy =
-            format!("wait for that with `ottla cluster remove {id}`, which reports any obstacle, or add --cancel");
-        findings.push(Finding::warn("quorum", format!("node {id} is being removed"), remedy));
-    }
-    findings.extend(topology.failures());
-    findings
+    let nodes = describe_nodes(connection).await.unwrap_or_default();
+    Ok(Some(Members { brokers: cluster.brokers, controller, ms_since_contact, voters, nodes }))
 }
 
 /// Lists the nodes with Ottla's own API. Returns `None` for a broker without it, which would close the connection.
 async fn describe_nodes(connection: &Connection) -> Option<RemoveNodesResponse> {
-    crate::admin::is_ottla(connection).await.ok().filter(|is_ottla| *is_ottla)?;
+    is_ottla(connection).await.ok().filter(|is_ottla| *is_ottla)?;
     connection.send_version(&RemoveNodesRequest::default(), 0).await.ok()
 }
 
-/// Reports the state of the backup, if the cluster has one and the user may describe it.
-pub(super) async fn backup(broker: Option<&ConnectedBroker>, check_timeout: Duration) -> Vec<Finding> {
-    let Some(broker) = broker else { return Vec::new() };
-    match timeout(check_timeout, crate::backup::status(&broker.connection)).await {
-        Ok(status) => backup_findings(status),
-        Err(_) => vec![Finding::warn("backup", "the request timed out", "check the broker log")],
-    }
-}
-
-fn backup_findings(status: Result<Option<BackupResponse>, ClientError>) -> Vec<Finding> {
+fn if_permitted(status: Result<Option<BackupResponse>, ClientError>) -> Result<Option<BackupResponse>, ClientError> {
     match status {
-        Ok(status) => status.as_ref().map(health::backup).unwrap_or_default(),
-        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Vec::new(),
-        Err(error) => vec![Finding::warn("backup", format!("the check failed: {error}"), "check the broker log")],
+        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Ok(None),
+        status => status,
     }
 }
 
-/// Checks consumer lag, and warns about groups with a lag of at least `lag_threshold` records.
-pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, check_timeout: Duration) -> Vec<Finding> {
-    const CHECK: &str = "groups";
-    let coordinator_remedy = "the group coordinator may still be loading; check its broker's log";
-    match timeout(check_timeout, lags(cluster)).await {
-        Err(_) => {
-            vec![Finding::warn(CHECK, format!("timed out after {} ms", check_timeout.as_millis()), coordinator_remedy)]
-        }
-        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), coordinator_remedy)],
-        Ok(Ok((groups, gaps))) => {
-            let warn_if_lagging = |(name, group): (&String, &GroupLag)| {
-                (group.records >= lag_threshold).then(|| lag_warning(name, group))
-            };
-            let mut findings: Vec<Finding> = groups.iter().filter_map(warn_if_lagging).collect();
-            let remedy = "restore the unavailable brokers, then run `ottla doctor` again";
-            findings.extend(gaps.into_iter().map(|gap| Finding::warn(CHECK, gap, remedy)));
-            if findings.is_empty() {
-                let max_lag = groups.values().map(|group| group.records).max().unwrap_or(0);
-                let message = match groups.len() {
-                    0 => "no consumer groups".into(),
-                    count => format!("{count} checked, maximum lag {max_lag} records"),
-                };
-                findings.push(Finding::ok(CHECK, message));
-            }
-            if groups.len() == GROUPS_MAX {
-                let message = format!("only the first {GROUPS_MAX} groups were checked");
-                findings.push(Finding::warn(CHECK, message, "run `ottla group list` to see all groups"));
-            }
-            findings
-        }
+pub(super) async fn connect(address: &str, target: &Target, check_timeout: Duration) -> Result<Cluster, Finding> {
+    let connected = within(check_timeout, Cluster::connect_as(address, CLIENT_ID, Arc::clone(&target.security))).await;
+    connected.map_err(|reason| Finding::fail("metadata", reason, "check the broker log"))
+}
+
+/// Measures consumer lag, for warnings about groups with a lag of at least `lag_threshold` records.
+pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, check_timeout: Duration) -> GroupLags {
+    let mut lags = GroupLags::new(lag_threshold);
+    match timeout(check_timeout, add_lags(cluster, &mut lags)).await {
+        Err(_) => lags.add_error(Finding::warn, format!("timed out after {} ms", check_timeout.as_millis())),
+        Ok(Err(error)) => lags.add_error(Finding::fail, error.to_string()),
+        Ok(Ok(())) => {}
     }
+    lags
 }
 
-struct GroupLag {
-    state: String,
-    is_share_group: bool,
-    records: i64,
-}
-
-fn lag_warning(name: &str, group: &GroupLag) -> Finding {
-    let message = format!("group {name} ({}) has a lag of {} records", group.state, group.records);
-    let name = ShellOperand(name);
-    let remedy = if group.state == "Empty" {
-        format!(
-            "the group has no active members; start its consumers, or delete the group if it is unused (`ottla \
-             group describe {name}`)"
-        )
-    } else {
-        format!(
-            "its consumers are slow or stuck; run `ottla group describe {name}` to see the lag per partition, and \
-             consider adding consumers"
-        )
-    };
-    Finding::warn("groups", message, remedy)
-}
-
-/// The lag of each group, and descriptions of what could not be measured.
-async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<String>), ClientError> {
+async fn add_lags(cluster: &Cluster, lags: &mut GroupLags) -> Result<(), ClientError> {
     let partial_queries::PartialGroups { found, gaps, caveat } = partial_queries::groups(cluster).await?;
-    let mut gaps: Vec<String> = gaps.iter().chain(&caveat).map(|gap| format!("groups may be missing: {gap}")).collect();
     let mut unavailable = BTreeSet::new();
-    let listed = found.into_iter().take(GROUPS_MAX);
-    let zero_lag = |group: ListedGroup| {
-        let is_share_group = group.group_type.eq_ignore_ascii_case(SHARE);
-        (group.group_id, GroupLag { state: group.group_state, is_share_group, records: 0 })
-    };
-    let mut groups: BTreeMap<String, GroupLag> = listed.map(zero_lag).collect();
-    for (name, lag) in &mut groups {
-        if lag.is_share_group {
-            let started = share_groups::offsets(cluster, name).await?.into_iter();
+    for group in found.iter().take(GROUPS_MAX) {
+        let mut lag = 0;
+        if group.group_type.eq_ignore_ascii_case(SHARE) {
+            let started = share_groups::offsets(cluster, &group.group_id).await?.into_iter();
             for (partition, offset) in started.filter(|(_, offset)| offset.start_offset.is_some()) {
-                lag.records += offset.lag.unwrap_or(0);
+                lag += offset.lag.unwrap_or(0);
                 unavailable.extend(offset.lag.is_none().then_some(partition));
             }
-            continue;
+        } else {
+            let committed = fetch_committed(cluster, &group.group_id, None).await?;
+            let partitions: Vec<TopicPartition> =
+                committed.keys().filter(|partition| !unavailable.contains(*partition)).cloned().collect();
+            let ends = partial_queries::offsets(cluster, &partitions, StartOffset::Latest).await?;
+            let partition_lags = committed.iter().filter_map(|(partition, committed_offset)| {
+                ends.found.get(partition).map(|end| (end - committed_offset.offset).max(0))
+            });
+            lag = partition_lags.sum();
+            unavailable.extend(ends.unavailable);
         }
-        let committed = fetch_committed(cluster, name, None).await?;
-        let partitions: Vec<TopicPartition> =
-            committed.keys().filter(|partition| !unavailable.contains(*partition)).cloned().collect();
-        let offsets = partial_queries::offsets(cluster, &partitions, StartOffset::Latest).await?;
-        unavailable.extend(offsets.unavailable);
-        let ends = offsets.found;
-        let partition_lags = committed.iter().filter_map(|(partition, committed_offset)| {
-            ends.get(partition).map(|end| (end - committed_offset.offset).max(0))
-        });
-        lag.records = partition_lags.sum();
+        lags.add(&group.group_id, &group.group_state, lag);
     }
+    gaps.iter().chain(&caveat).for_each(|gap| lags.add_gap(format!("groups may be missing: {gap}")));
     if !unavailable.is_empty() {
-        gaps.push(format!("consumer lag is partly unknown: {}", partial_queries::unavailable_message(&unavailable)));
+        lags.add_gap(format!("consumer lag is partly unknown: {}", partial_queries::unavailable_message(&unavailable)));
     }
-    Ok((groups, gaps))
-}
-
-/// Reports the problems that brokers find themselves, such as an untrusted clock or a stalled share group.
-pub(super) async fn reported(brokers: &[ConnectedBroker]) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for broker in brokers {
-        let key = [client::health::CLOCK_PROBLEM_KEY];
-        let problems = crate::health::broker_settings(&broker.connection, broker.node_id, &key).await;
-        findings.extend(problems.iter().map(|problem| client::health::clock(broker.node_id, problem)));
-        let warnings = crate::health::broker_settings(&broker.connection, broker.node_id, &[health::WARNING_KEY]).await;
-        findings.extend(warnings.iter().map(|warning| health::decode_warning(warning)));
+    if found.len() > GROUPS_MAX {
+        lags.add_omission(format!("only the first {GROUPS_MAX} groups were checked"));
     }
-    findings
+    Ok(())
 }
 
 #[cfg(test)]
@@ -203,10 +149,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_backup_check_is_a_finding_unless_it_was_not_permitted() {
+    fn a_failed_backup_check_is_an_error_unless_it_was_not_permitted() {
         let closed = ClientError::NoAnswer { address: "broker:9092".into(), reason: "it closed the connection" };
-        assert_eq!(backup_findings(Err(closed)).len(), 1);
+        assert!(if_permitted(Err(closed)).is_err());
         let denied = ClientError::check("the backup", ErrorCode::CLUSTER_AUTHORIZATION_FAILED, None);
-        assert!(backup_findings(denied.map(|()| None)).is_empty());
+        assert!(if_permitted(denied.map(|()| None)).is_ok());
     }
 }

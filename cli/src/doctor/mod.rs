@@ -1,7 +1,7 @@
 //! `ottla doctor`: diagnoses why clients cannot use a cluster, and suggests remedies.
 //!
 //! The checks follow the steps that a client takes: reaching the bootstrap address (`connectivity.rs`, `detect_protocol.rs`), TLS
-//! and SASL (`tls_sasl.rs`), the advertised addresses (`advertised.rs`), memory and disk (`memory_and_disk.rs`), cluster health
+//! and SASL (`tls_sasl.rs`), the advertised addresses (`advertised.rs`), memory (`memory.rs`), cluster health
 //! (`health.rs`), and producing and consuming a record (`round_trip.rs`). A check is skipped if an earlier failure
 //! prevents it from working. Every check has a timeout.
 
@@ -9,28 +9,21 @@ mod advertised;
 mod connectivity;
 mod detect_protocol;
 mod health;
-mod memory_and_disk;
-mod node_authentication;
+mod memory;
 mod one_cluster;
 mod report;
 mod round_trip;
 mod tls_sasl;
-mod upgrade;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use client::health::partitions;
-use client::{Cluster, Target};
-use protocol::messages::metadata::MetadataResponse;
-use tokio::time::timeout;
+use client::Target;
+use client::health::LAG_THRESHOLD;
 
-use crate::CLIENT_ID;
 use crate::error::Outcome;
-use crate::health::partition_risks;
 use crate::terminal_output::OutputArgs;
 use connectivity::{ReachedBroker, format_addresses};
 use report::{Finding, Report};
@@ -44,7 +37,7 @@ pub(crate) struct DoctorArgs {
     #[arg(long, visible_alias = "timeout", value_name = "DURATION", default_value_t = 5000, value_parser = timeout_ms)]
     pub(crate) timeout_ms: u64,
     /// Warn about consumer groups with at least this much lag
-    #[arg(long, value_name = "RECORDS", default_value_t = 10_000, value_parser = clap::value_parser!(i64).range(1..))]
+    #[arg(long, value_name = "RECORDS", default_value_t = LAG_THRESHOLD, value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) lag: i64,
     /// Skip the round-trip and clock checks, which need permission to create, write, read and delete a temporary topic
     #[arg(long)]
@@ -77,7 +70,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
         return Ok(());
     }
     if bootstrap.peer.ip().is_loopback() {
-        report.add(memory_and_disk::memory(Path::new("/")))?;
+        report.add(memory::memory(Path::new("/")))?;
     }
     let metadata = match advertised::fetch_metadata(&address, security, check_timeout).await {
         Ok(metadata) => metadata,
@@ -85,59 +78,20 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
     };
     let (connected, findings) = advertised::connect_all(&metadata, bootstrap.peer.ip(), security, check_timeout).await;
     report.add_all(findings)?;
-    for broker in &connected {
-        report.add_all(memory_and_disk::disk(broker, check_timeout).await)?;
+    // The checks of groups and of the round trip need every broker, so without one they would only time out.
+    let is_complete = connected.len() >= metadata.brokers.len();
+    let mut survey = health::survey(&address, metadata, &connected, check_timeout).await;
+    let cluster = if is_complete { Some(health::connect(&address, target, check_timeout).await) } else { None };
+    if let Some(Ok(cluster)) = &cluster {
+        survey.groups = Some(health::groups(cluster, args.lag, check_timeout * LONG_TIMEOUT_FACTOR).await);
     }
-    check_cluster(connected.first(), &metadata, check_timeout, report).await?;
-    report.add_all(health::reported(&connected).await)?;
-    report.add_all(node_authentication::check(&connected).await)?;
-    report.add_all(upgrade::check(&address, &connected, check_timeout).await)?;
-    report.add_all(health::backup(connected.first(), check_timeout).await)?;
-    if connected.len() < metadata.brokers.len() {
-        // Stop here: a broker is unreachable, and the remaining checks need every broker, so they would only time out.
-        return Ok(());
-    }
-    match timeout(check_timeout, Cluster::connect_as(&address, CLIENT_ID, Arc::clone(security))).await {
-        Ok(Ok(cluster)) => {
-            report.add_all(health::groups(&cluster, args.lag, check_timeout * LONG_TIMEOUT_FACTOR).await)?;
-            if !args.read_only {
-                report.add_all(round_trip::check(&cluster, check_timeout * LONG_TIMEOUT_FACTOR).await)?;
-            }
-            Ok(())
+    report.add_all(survey.check(Vec::new()))?;
+    match cluster {
+        Some(Ok(cluster)) if !args.read_only => {
+            report.add_all(round_trip::check(&cluster, check_timeout * LONG_TIMEOUT_FACTOR).await)
         }
-        Ok(Err(error)) => report.add(Finding::fail("metadata", error.to_string(), "check the broker log")),
-        Err(_) => report.add(Finding::fail("metadata", "the request timed out", "check the broker log")),
-    }
-}
-
-/// Checks membership, partitions and fault tolerance through `broker`, if one was reachable.
-async fn check_cluster(
-    broker: Option<&advertised::ConnectedBroker>,
-    metadata: &MetadataResponse,
-    check_timeout: Duration,
-    report: &mut Report,
-) -> Outcome {
-    let (findings, members) = match broker {
-        Some(broker) => health::members(&broker.connection, check_timeout).await,
-        None => Default::default(),
-    };
-    report.add_all(findings)?;
-    let ms_since_contact = members.as_ref().map(|members| members.ms_since_contact.clone()).unwrap_or_default();
-    let risks = partition_risks(broker.map(|broker| &broker.connection), metadata, &ms_since_contact).await;
-    let partition_count = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
-    if members.as_ref().is_some_and(|members| members.controller.is_none()) {
-        // Without an active controller, leaders and ISRs may be stale. Report known problems, but do not report the
-        // partitions as healthy.
-        if !risks.is_empty() {
-            report.add_all(partitions(risks, metadata.topics.len(), partition_count))?;
-        }
-        let message = "partition health is unknown: leaders and ISRs are not updated without an active controller";
-        return report.add(Finding::warn("partitions", message, "restore the controller quorum first"));
-    }
-    report.add_all(partitions(risks, metadata.topics.len(), partition_count))?;
-    match broker.zip(members) {
-        Some((broker, members)) => report.add_all(health::fault_tolerance(broker, &members, metadata).await),
-        None => Ok(()),
+        Some(Err(finding)) => report.add(finding),
+        _ => Ok(()),
     }
 }
 

@@ -4,7 +4,7 @@ use security::CertificateInfo;
 
 use super::Finding;
 
-const CHECK: &str = "tls";
+pub(super) const CHECK: &str = "tls";
 /// A certificate that expires within this many seconds produces a warning.
 const EXPIRY_WARNING_SECONDS: i64 = 14 * DAY_SECONDS;
 const DAY_SECONDS: i64 = 86_400;

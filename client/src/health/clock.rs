@@ -10,8 +10,7 @@ pub const CLOCK_REMEDY: &str =
     "synchronize the clocks of all nodes with chrony or systemd-timesyncd, and start the nodes that are down";
 
 /// The finding for a broker that reports [`CLOCK_PROBLEM_KEY`].
-#[must_use]
-pub fn clock(broker_id: i32, problem: &str) -> Finding {
+pub(super) fn clock(broker_id: i32, problem: &str) -> Finding {
     let message = format!("broker {broker_id} expires no records, offsets or backups by time: {problem}");
     Finding::warn("clock", message, CLOCK_REMEDY)
 }

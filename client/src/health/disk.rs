@@ -5,7 +5,7 @@ use protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 
 use super::Finding;
 
-const CHECK: &str = "disk";
+pub(super) const CHECK: &str = "disk";
 /// The free space, in percent of the volume, below which the check warns or fails. It fails only if the free space is
 /// also below `FREE_FAIL_BYTES`.
 const FREE_WARN_PERCENT: i64 = 15;
@@ -13,8 +13,7 @@ const FREE_FAIL_PERCENT: i64 = 3;
 const FREE_FAIL_BYTES: u64 = 2 << 30;
 
 /// Checks that a log directory is online and that its volume has enough free space.
-#[must_use]
-pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
+pub(super) fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
     let description = format!("broker {broker_id}: {}", directory.log_dir);
     if directory.error_code != ErrorCode::NONE {
         let remedy = "the log directory accepts no writes; check the broker log for the cause, repair the disk, and \
@@ -33,6 +32,22 @@ pub fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Finding {
         ..FREE_WARN_PERCENT => Finding::warn(CHECK, description, remedy),
         _ => Finding::ok(CHECK, description),
     }
+}
+
+pub(super) fn unknown_usage(broker_id: i32, reason: &str) -> Finding {
+    let message = format!("broker {broker_id}: disk usage is unknown: {reason}");
+    Finding::warn(CHECK, message, "run `df -h` on the broker's host")
+}
+
+/// The finding for a log directory whose volume has less than `reserve_bytes` free.
+#[must_use]
+pub fn rejected_writes(broker_id: i32, path: &str, reserve_bytes: u64) -> Finding {
+    let free = size(reserve_bytes);
+    let message =
+        format!("broker {broker_id} is rejecting writes because its disk has less than {free} free in {path}");
+    let remedy = "delete topics or records, lower retention.ms, retention.bytes or ottla.log.retention.total.bytes, or \
+         enlarge the volume";
+    Finding::fail(CHECK, message, remedy)
 }
 
 /// Formats a byte count with binary units.

@@ -7,7 +7,7 @@ use protocol::messages::describe_quorum::PartitionData;
 
 use super::Finding;
 
-const CHECK: &str = "cluster";
+pub(super) const CHECK: &str = "cluster";
 
 /// The problem and remedy reported when there is no active controller.
 pub const NO_CONTROLLER: (&str, &str) = (
@@ -28,15 +28,14 @@ pub fn time_since_contact(quorum: &PartitionData) -> BTreeMap<i32, i64> {
 }
 
 /// Checks that there is a controller and warns about each fenced broker in `brokers`.
-#[must_use]
-pub fn members(
+pub(super) fn members(
     brokers: &[DescribeClusterBroker],
     controller: Option<i32>,
     since_contact_ms: &BTreeMap<i32, i64>,
 ) -> Vec<Finding> {
     let (fenced, serving): (Vec<_>, Vec<_>) = brokers.iter().partition(|broker| broker.is_fenced);
     let mut findings = vec![match controller {
-        None => Finding::fail(CHECK, NO_CONTROLLER.0, NO_CONTROLLER.1),
+        None => Finding::fail(CHECK, NO_CONTROLLER.0, NO_CONTROLLER.1).consequence(),
         Some(id) => {
             let kind =
                 if brokers.iter().any(|broker| broker.broker_id == id) { "broker" } else { "controller-only node" };
@@ -50,9 +49,9 @@ pub fn members(
         let description = format!("broker {id} is fenced{}", last_seen.unwrap_or_default());
         let remedy = format!(
             "restart the broker, or check its log; if it is gone for good, start a new node with --join and run \
-             `ottla cluster remove {id}`, or go on with fewer replicas: `ottla cluster remove {id} --lower-replication-factor`"
+             `ottla cluster remove {id}`, or continue with fewer replicas: `ottla cluster remove {id} --lower-replication-factor`"
         );
-        findings.push(Finding::warn(CHECK, description, remedy));
+        findings.push(Finding::warn(CHECK, description, remedy).cause());
     }
     findings
 }

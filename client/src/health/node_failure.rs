@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
+use security::escape::ShellOperand;
 
 use super::Finding;
-use super::partitions::abbreviated_list;
+use super::partitions::{abbreviated_list, is_internal};
 use super::quorum::{Voter, VoterState};
 
 const CHECK: &str = "failure";
@@ -20,15 +21,15 @@ const INTERNAL_TOPICS: [(&str, &str); 4] = [
 
 /// The cluster state that is visible to a client.
 #[derive(Clone, Copy, Debug)]
-pub struct Topology<'a> {
+pub(super) struct Topology<'a> {
     /// Metadata for all topics.
-    pub metadata: &'a MetadataResponse,
+    pub(super) metadata: &'a MetadataResponse,
     /// `min.insync.replicas` by topic.
-    pub min_isrs: &'a BTreeMap<String, usize>,
+    pub(super) min_isrs: &'a BTreeMap<String, usize>,
     /// All brokers, including fenced ones.
-    pub brokers: &'a [DescribeClusterBroker],
+    pub(super) brokers: &'a [DescribeClusterBroker],
     /// The voters of the metadata quorum; empty if the quorum could not be described.
-    pub voters: &'a [Voter],
+    pub(super) voters: &'a [Voter],
 }
 
 /// The effect of a node's failure on a partition, most severe first.
@@ -80,7 +81,7 @@ impl Impact {
 
     fn remedy(self) -> &'static str {
         match self {
-            Impact::OnlyReplica => "add replicas with `ottla topic alter TOPIC --replication-factor 3`",
+            Impact::OnlyReplica => "add replicas once this node and another broker are running",
             Impact::OnlyInSyncReplica | Impact::MaybeOnlyCompleteReplica => {
                 "keep its disk until the other replicas are in sync"
             }
@@ -99,11 +100,15 @@ struct AffectedPartitions {
     /// Descriptions of the affected internal topics.
     internal: BTreeSet<String>,
     others: Vec<String>,
+    first_user_topic: Option<String>,
 }
 
 impl AffectedPartitions {
     fn add(&mut self, topic: &str, index: i32) {
         self.count += 1;
+        if self.first_user_topic.is_none() && !is_internal(topic) {
+            self.first_user_topic = Some(topic.to_owned());
+        }
         match INTERNAL_TOPICS.iter().find(|(name, _)| *name == topic) {
             Some((name, contents)) => drop(self.internal.insert(format!("{contents} in {name}"))),
             None => self.others.push(format!("{topic}-{index}")),
@@ -119,45 +124,52 @@ impl AffectedPartitions {
 
 impl Topology<'_> {
     /// The ids of all brokers and voters.
-    #[must_use]
-    pub fn nodes(&self) -> BTreeSet<i32> {
+    pub(super) fn nodes(&self) -> BTreeSet<i32> {
         let brokers = self.brokers.iter().map(|broker| broker.broker_id);
         brokers.chain(self.voters.iter().map(|voter| voter.node_id)).collect()
     }
 
     /// Returns one finding per node, which is ok only if the node's failure would lose neither data nor availability.
-    #[must_use]
-    pub fn failures(&self) -> Vec<Finding> {
+    pub(super) fn failures(&self) -> Vec<Finding> {
         self.nodes().into_iter().map(|node_id| self.analyze_failure(node_id)).collect()
     }
 
     fn analyze_failure(&self, node_id: i32) -> Finding {
-        let (mut consequences, mut remedies) = (Vec::new(), Vec::new());
-        for (impact, affected) in self.impacts(node_id) {
-            consequences.push(impact.consequence(&affected.describe()));
-            remedies.push(impact.remedy());
-            if impact == Impact::OnlyReplica && !affected.internal.is_empty() {
-                remedies.push(
-                    "internal topics gain replicas automatically, up to offsets.topic.replication.factor and \
-                     transaction.state.log.replication.factor",
-                );
-            }
-        }
-        if let Some((consequence, remedy)) = self.quorum_impact(node_id) {
-            consequences.push(consequence.to_owned());
-            remedies.push(remedy);
-        }
-        remedies.dedup();
         let is_down = self.brokers.iter().any(|broker| broker.broker_id == node_id && broker.is_fenced)
             || self
                 .voters
                 .iter()
                 .any(|voter| voter.node_id == node_id && matches!(voter.state, VoterState::Down { .. }));
+        let (mut consequences, mut remedies, impacts) = (Vec::new(), Vec::new(), self.impacts(node_id));
+        for (impact, affected) in &impacts {
+            consequences.push(impact.consequence(&affected.describe()));
+            let factor = self.metadata.brokers.len().min(3);
+            remedies.push(match (impact, &affected.first_user_topic) {
+                (Impact::OnlyReplica, Some(topic)) if !is_down && factor > 1 => format!(
+                    "add replicas to each topic, as with `ottla topic alter --replication-factor {factor} {}`",
+                    ShellOperand(topic)
+                ),
+                _ => impact.remedy().to_owned(),
+            });
+            if *impact == Impact::OnlyReplica && !affected.internal.is_empty() {
+                let remedy = "internal topics gain replicas automatically, up to offsets.topic.replication.factor and \
+                     transaction.state.log.replication.factor";
+                remedies.push(remedy.to_owned());
+            }
+        }
+        if let Some((consequence, remedy)) = self.quorum_impact(node_id) {
+            consequences.push(consequence.to_owned());
+            remedies.push(remedy.to_owned());
+        }
+        remedies.dedup();
+        // A missing replica stays missing when the other nodes return.
+        let is_temporary = is_down || !impacts.contains_key(&Impact::OnlyReplica);
         let event =
             if is_down { format!("if node {node_id} never returns") } else { format!("if node {node_id} fails") };
         match consequences.is_empty() {
             true => Finding::ok(CHECK, format!("{event}, no data is lost and all partitions stay available")),
-            false => Finding::warn(CHECK, format!("{event}: {}", consequences.join("; ")), remedies.join("; ")),
+            false => Finding::warn(CHECK, format!("{event}: {}", consequences.join("; ")), remedies.join("; "))
+                .consequence_if(is_temporary),
         }
     }
 

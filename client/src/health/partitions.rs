@@ -4,15 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use protocol::messages::metadata::MetadataResponse;
+use security::escape::{ShellOption, ShellWord};
 use serde::Serialize;
 
 use super::Finding;
 use super::members::duration;
+use crate::join_address;
 
 /// The maximum number of names listed in one finding.
 const LISTED_NAMES_MAX: usize = 5;
 const MIN_ISR: &str = "min.insync.replicas";
-const CHECK: &str = "partitions";
+pub(super) const CHECK: &str = "partitions";
 
 /// Appended to the remedy for lagging replicas if all brokers advertise a loopback address.
 const LOOPBACK_HINT: &str = "; all brokers advertise localhost, so they cannot replicate across machines or containers: advertise each \
@@ -37,6 +39,8 @@ pub struct ProblemGroup {
     /// A description of the problem and its cause.
     pub what: String,
     pub cure: String,
+    #[serde(skip)]
+    has_broker_down: bool,
 }
 
 /// Groups the unhealthy partitions by problem. `min_isrs` is `min.insync.replicas` by topic (1 if absent), and
@@ -49,6 +53,7 @@ pub fn problem_groups(
 ) -> Vec<ProblemGroup> {
     let serving: BTreeSet<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
     let mut found: BTreeMap<PartitionProblem, (Vec<String>, BTreeSet<i32>)> = BTreeMap::new();
+    let mut first_offline = None;
     // Put user topics before internal ones: a finding names only the first few partitions, and user topics matter most
     // to the reader.
     let mut topics: Vec<_> = metadata.topics.iter().collect();
@@ -67,6 +72,9 @@ pub fn problem_groups(
                 _ if isr.len() < replicas.len() => PartitionProblem::UnderReplicated,
                 _ => continue,
             };
+            if problem == PartitionProblem::NoLeader {
+                first_offline.get_or_insert((name, partition.partition_index));
+            }
             let (names, missing) = found.entry(problem).or_default();
             names.push(format!("{name}-{}", partition.partition_index));
             let is_missing = |id: &&i32| match problem {
@@ -88,25 +96,36 @@ pub fn problem_groups(
             abbreviated_list(&partitions),
             cause(&down, &lagging, since_contact_ms)
         );
-        let mut remedy = remedy(problem, &down, &lagging);
+        let election = first_offline.filter(|_| problem == PartitionProblem::NoLeader);
+        let election = election.and_then(|(topic, index)| unclean_election(metadata, topic, index));
+        let mut remedy = remedy(election.as_deref(), &down, &lagging);
         if all_advertise_loopback && !lagging.is_empty() {
             remedy.push_str(LOOPBACK_HINT);
         }
-        ProblemGroup { trouble: problem, what: description, cure: remedy, partitions, missing }
+        ProblemGroup {
+            trouble: problem,
+            what: description,
+            cure: remedy,
+            partitions,
+            missing,
+            has_broker_down: !down.is_empty(),
+        }
     };
     found.into_iter().map(group).collect()
 }
 
 /// Converts `groups` to findings. If there are none, returns one ok finding with the topic and partition counts.
-#[must_use]
-pub fn partitions(groups: Vec<ProblemGroup>, topics: usize, partitions: usize) -> Vec<Finding> {
+pub(super) fn partitions(groups: Vec<ProblemGroup>, topics: usize, partitions: usize) -> Vec<Finding> {
     if groups.is_empty() {
         let description = format!("all {partitions} partitions of {topics} topics have a leader and a full ISR");
         return vec![Finding::ok(CHECK, description)];
     }
-    let finding = |group: ProblemGroup| match group.trouble {
-        PartitionProblem::UnderReplicated => Finding::warn(CHECK, group.what, group.cure),
-        PartitionProblem::NoLeader | PartitionProblem::BelowMinIsr => Finding::fail(CHECK, group.what, group.cure),
+    let finding = |group: ProblemGroup| {
+        let finding = match group.trouble {
+            PartitionProblem::UnderReplicated => Finding::warn(CHECK, group.what, group.cure),
+            PartitionProblem::NoLeader | PartitionProblem::BelowMinIsr => Finding::fail(CHECK, group.what, group.cure),
+        };
+        finding.consequence_if(group.has_broker_down)
     };
     groups.into_iter().map(finding).collect()
 }
@@ -117,7 +136,7 @@ pub fn is_loopback_host(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-fn is_internal(topic: &str) -> bool {
+pub(super) fn is_internal(topic: &str) -> bool {
     topic.starts_with("__") || topic == "_schemas"
 }
 
@@ -152,18 +171,32 @@ fn cause(down: &[i32], lagging: &[i32], since_contact_ms: &BTreeMap<i32, i64>) -
     cause
 }
 
-fn remedy(problem: PartitionProblem, down: &[i32], lagging: &[i32]) -> String {
+/// The command names one partition, because an election for all of them could lose records that the user has not seen listed.
+fn unclean_election(metadata: &MetadataResponse, topic: &str, index: i32) -> Option<String> {
+    let address = metadata.brokers.first().map(|broker| join_address(&broker.host, broker.port))?;
+    let (address, topic) = (ShellWord(&address), ShellOption("--topic", topic));
+    Some(format!(
+        "ottla kafka-leader-election --bootstrap-server {address} --election-type unclean {topic} --partition {index}"
+    ))
+}
+
+fn remedy(election: Option<&str>, down: &[i32], lagging: &[i32]) -> String {
     let restart = format!("restart {}", brokers(down, "", "").trim_end());
-    match (down, lagging) {
-        ([], []) => "check the controller's log".to_owned(),
-        _ if problem == PartitionProblem::NoLeader => format!(
-            "{restart}; if the disk is lost, run `kafka-leader-election --election-type unclean` to elect an \
-             out-of-sync replica, which loses the records that it lacks"
+    let replace = "if the disk is lost, start with the same node.id and an empty data directory";
+    match (down, election) {
+        ([], None) if lagging.is_empty() => "check the controller's log".to_owned(),
+        ([], Some(election)) => format!(
+            "find the cause in the controller's log; as a last resort, accept the loss of records with `{election}`, for \
+             each partition"
+        ),
+        (_, Some(election)) => format!(
+            "{restart}; {replace}, and accept the loss of its records with `{election}`, for each partition that stays \
+             offline"
         ),
         ([], _) => "wait for the replicas to catch up; if they stay behind, check the lagging broker's log, disk and \
              network"
             .to_owned(),
-        _ => format!("{restart}; if the disk is lost, start with the same node.id and an empty data directory"),
+        _ => format!("{restart}; {replace}"),
     }
 }
 

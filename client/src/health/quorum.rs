@@ -6,7 +6,7 @@ use protocol::messages::describe_quorum::{PartitionData, ReplicaState};
 use super::Finding;
 use super::members::{duration, time_since_contact};
 
-const CHECK: &str = "quorum";
+pub(super) const CHECK: &str = "quorum";
 /// A voter that has not responded for this long counts as down. The leader contacts each member several times a second.
 const UNRESPONSIVE_AFTER_MS: i64 = 2_000;
 /// A voter may lag by this many entries and still count as caught up, because a few entries are always in flight.
@@ -49,8 +49,7 @@ impl VoterState {
 
 impl Voter {
     /// Returns a warning unless the voter is caught up.
-    #[must_use]
-    pub fn finding(&self) -> Option<Finding> {
+    fn finding(&self) -> Option<Finding> {
         let remedy = match self.state {
             VoterState::Down { .. } => "restart it, and do not restart another voter until it has caught up",
             _ => {
@@ -58,7 +57,13 @@ impl Voter {
                  network"
             }
         };
-        Some(Finding::warn(CHECK, format!("voter {} is {}", self.node_id, self.state.problem()?), remedy))
+        let finding = Finding::warn(CHECK, format!("voter {} is {}", self.node_id, self.state.problem()?), remedy);
+        Some(match self.state {
+            // A broker that is down has a finding of its own.
+            VoterState::Down { .. } if self.is_broker => finding.consequence(),
+            VoterState::Down { .. } => finding.cause(),
+            _ => finding,
+        })
     }
 }
 
@@ -88,8 +93,7 @@ pub fn voters(quorum: &PartitionData, brokers: &[DescribeClusterBroker]) -> Vec<
 
 /// The findings for the quorum of a cluster with several nodes. `listed` holds the entries of `controller.quorum.voters` or
 /// `controller.quorum.bootstrap.servers`.
-#[must_use]
-pub fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
+pub(super) fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
     let mut findings: Vec<Finding> = voters.iter().filter_map(Voter::finding).collect();
     let remedy = "start it with the same list of controllers as the others; it becomes a voter when it has caught up";
     let listed_ids: Vec<i32> = listed.iter().filter_map(|entry| entry.split_once('@')?.0.trim().parse().ok()).collect();

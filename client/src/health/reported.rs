@@ -1,7 +1,7 @@
 //! Findings that only a broker can make, which it reports as entries of DescribeConfigs.
 
 use super::partitions::abbreviated_list;
-use super::{Finding, Level, share_groups};
+use super::{Finding, Level, certificate, disk, share_groups};
 
 /// The name of the read-only config entries. A broker returns them only if they are requested by name.
 pub const WARNING_KEY: &str = "ottla.warning";
@@ -47,12 +47,11 @@ pub fn encode_warning(finding: &Finding) -> String {
 }
 
 /// The warning in the value of an entry.
-#[must_use]
-pub fn decode_warning(value: &str) -> Finding {
+pub(super) fn decode_warning(value: &str) -> Finding {
     let mut parts = value.split(SEPARATOR);
     let name = parts.next();
     // A later release may have checks that this one does not know.
-    let check = [share_groups::CHECK, REGISTRY_CHECK, LOGS_CHECK]
+    let check = [share_groups::CHECK, REGISTRY_CHECK, LOGS_CHECK, disk::CHECK, certificate::CHECK]
         .into_iter()
         .find(|check| name == Some(check))
         .unwrap_or("broker");

@@ -77,17 +77,25 @@ export async function availability({ check, waitForText, OTTLA }) {
   }, { origin });
   await check("health lists the user's topics before internal ones", "#/", async (page) => {
     await waitForText(page, "Cluster is unhealthy");
-    assert.doesNotMatch(await page.locator(".notice", { hasText: "single" }).first().textContent(), /__consumer_offsets.*single/);
+    assert.doesNotMatch(await page.locator(".notice li", { hasText: "single" }).first().locator("summary").textContent(), /__consumer_offsets.*single/);
+    assert.match(await page.locator(".notice").first().textContent(), /^Broker 3 is fenced.*Consequences.*offline/);
+  }, { origin });
+  await check("storage with a broker down", "#/storage", async (page) => {
+    await waitForText(page, "No report from broker 3");
+    assert.equal(await page.getByText("No replica is known to be damaged").count(), 0);
   }, { origin });
 
   await kills[1]();
   await pollUntil("cluster", (cluster) => cluster.stale);
   await check("health without a quorum", "#/", async (page) => {
     await waitForText(page, "Cluster is unhealthy");
-    await waitForText(page, "Stale metadata");
+    const outage = page.locator(".notice", { hasText: "Consequences" });
+    assert.match(await outage.textContent(), /^Broker 2 is unreachable.*Broker 3 is fenced.*Consequences.*metadata on broker 1 is stale/);
+    assert.equal(await page.locator(".notice.bad").count(), 1);
     await page.locator("dl.facts .bad", { hasText: "1 of 3" }).waitFor();
     assert.equal(await page.locator(".state.good").count(), 0);
   }, { origin });
   await check("the topic list without a quorum", "#/topics", (page) => waitForText(page, "Stale metadata"), { origin });
+  for (const name of ["transactions", "storage"]) await check(`${name} without a quorum`, `#/${name}`, (page) => waitForText(page, "Stale metadata"), { origin });
   await kills[0]();
 }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
+import { text } from "node:stream/consumers";
 
 export async function connectors({ check, waitForText, HOSTILE }) {
   const [host, port] = process.env.CONNECT.split(":");
@@ -13,11 +14,17 @@ export async function connectors({ check, waitForText, HOSTILE }) {
     tasks: [{ id: 0, state: "FAILED", worker_id, trace: "ConnectException: no such bucket" }],
   };
   const requests = [];
-  const server = createServer((request, response) => {
+  const config = { "connection.password": "hunter2", "tasks.max": "1" };
+  const server = createServer(async (request, response) => {
     const { method, url } = request;
-    if (method !== "GET" || !url.includes("expand=status")) requests.push(`${method} ${url}`);
+    if (method !== "GET") requests.push(`${method} ${url} ${await text(request)}`.trim());
+    else if (!/expand=status$|\/config$/.test(url)) requests.push(`${method} ${url}`);
     if (url.startsWith("/moved/")) {
       response.writeHead(302, { Location: `http://${process.env.CONNECT}/elsewhere` }).end();
+    } else if (url.endsWith("/config")) {
+      response.end(JSON.stringify(config));
+    } else if (url === "/connectors") {
+      response.writeHead(400).end(JSON.stringify({ error_code: 400, message: "no such connector class" }));
     } else if (method === "GET") {
       response.end(JSON.stringify({ [HOSTILE]: { status: sink } }));
     } else if (url.includes("/tasks/")) {
@@ -39,8 +46,25 @@ export async function connectors({ check, waitForText, HOSTILE }) {
     await page.getByRole("button", { name: "Restart task 0" }).click();
     await waitForText(page, "a rebalance is in process");
   }, { expected: ["Failed to load resource: the server responded with a status of 409 (Conflict)"] });
+  await check("a connector is edited without seeing or losing its password", "#/connectors", async (page) => {
+    await page.getByRole("button", { name: /^Edit/ }).click();
+    const editor = page.getByLabel("Configuration (JSON)");
+    const shown = JSON.parse(await editor.inputValue());
+    assert.equal(shown["connection.password"], "[hidden]");
+    await editor.fill(JSON.stringify({ ...shown, "tasks.max": "2" }));
+    await page.getByRole("button", { name: "Save" }).click();
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+  });
+  await check("Connect's refusal of a new connector is shown", "#/connectors", async (page) => {
+    await page.getByRole("button", { name: /^New connector/ }).click();
+    await page.getByLabel("Name").fill("new");
+    await page.getByLabel("Configuration (JSON)").fill('{"name": "x", "config": {"connector.class": "X"}}');
+    await page.getByRole("button", { name: "Create" }).click();
+    await waitForText(page, "no such connector class");
+  }, { expected: ["Failed to load resource: the server responded with a status of 400 (Bad Request)"] });
   server.close();
   server.closeAllConnections();
   const path = `/connectors/${encodeURIComponent(HOSTILE)}`;
-  assert.deepEqual(requests, [`PUT ${path}/pause`, `PUT ${path}/resume`, `POST ${path}/tasks/0/restart`], "the broker sends no other requests and follows no redirects");
+  assert.deepEqual(requests, [`PUT ${path}/pause`, `PUT ${path}/resume`, `POST ${path}/tasks/0/restart`,
+    `PUT ${path}/config {"connection.password":"hunter2","tasks.max":"2"}`, 'POST /connectors {"config":{"connector.class":"X"},"name":"new"}'], "the broker sends no other requests and follows no redirects");
 }

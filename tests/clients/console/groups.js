@@ -76,6 +76,37 @@ export async function groups({ check, waitForText, ottla, HOSTILE, BROKER }) {
     const retrying = await page.getByRole("row", { name: /^paid/ }).locator("td:nth-child(8)").allTextContents();
     assert(retrying.some((text) => Number(text) > 0), `retrying: ${retrying}`);
   });
+  await check("a share group's config is edited", `#/groups/${encodeURIComponent(workers)}`, async (page) => {
+    await page.locator("summary", { hasText: "Configuration" }).click();
+    await page.getByRole("button", { name: "Edit share.delivery.count.limit" }).click();
+    await page.getByLabel("share.delivery.count.limit", { exact: true }).fill("7");
+    await page.getByRole("button", { name: "Save" }).click();
+    await page.getByRole("row", { name: /^share.delivery.count.limit.*7 group override/ }).waitFor();
+    assert.equal(await page.getByRole("row", { name: /^consumer\./ }).count(), 0);
+  });
+  const paid = () => String(ottla(["consume", "paid", "--from-beginning", "-e", "--format", "%s%h,"])).split(",").sort().join("");
+  await check("a dead letter is resent as its original, to that one's topic", "#/topics/dlq.paid/records/0/0", async (page) => {
+    await page.getByRole("button", { name: "Edit and resend" }).click();
+    assert.equal(await page.getByRole("dialog").getByLabel("Topic").inputValue(), "paid");
+    await page.getByRole("button", { name: "Produce", exact: true }).click();
+    await waitForText(page, "Produced to paid");
+    assert.equal(paid(), "aabcd");
+  });
+  await check("a dead-letter queue is replayed", "#/topics/dlq.paid?contains=rejected", async (page) => {
+    await page.getByRole("button", { name: "Replay dead letters" }).click();
+    await page.getByRole("button", { name: "Replay 1 record" }).click();
+    await waitForText(page, "Replayed 1 record to paid.");
+    assert.equal(paid(), "aaabcd");
+  });
+  await check("a streams group shows its tasks", "#/groups", async (page) => {
+    const tasks = [{ subtopology: "0", partition: 0, role: "active", state_lag: 0 }, { subtopology: "1", partition: 2, role: "warmup", state_lag: 1200 }];
+    await page.route("**/api/groups/billing?*", async (route) => {
+      const members = [{ id: "m-1", client_id: "counter-1", host: "/10.0.0.1", assigned: { paid: [0] }, tasks }];
+      await route.fulfill({ json: { ...(await (await route.fetch()).json()), protocol: "streams", members } });
+    });
+    await page.getByRole("link", { name: "billing" }).click();
+    await page.getByRole("row", { name: "1_2 warmup counter-1 1,200" }).scrollIntoViewIfNeeded();
+  });
   ottla(["group", "delete", workers]);
   ottla(["topic", "delete", "dlq.paid"]);
   await check("a failed refresh shows a stale data warning", "#/groups", async (page) => {

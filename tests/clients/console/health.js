@@ -13,7 +13,16 @@ export async function health({ check, waitForText }) {
   await check("broker configuration", "#/brokers", async (page) => {
     await page.getByRole("link", { name: /^Broker \d/ }).click();
     await page.getByLabel("Filter by name or description").fill("message.max.bytes");
-    await page.getByRole("row", { name: /^message\.max\.bytes.*20000000 Static/ }).waitFor();
+    await page.getByRole("row", { name: /^message\.max\.bytes.*20000000.* Static/ }).waitFor();
+  });
+  await check("a broker config is edited for all brokers, and reset", "#/brokers/1", async (page) => {
+    await page.getByLabel("Filter by name or description").fill("log.cleaner.backoff.ms");
+    await page.getByRole("button", { name: "Edit log.cleaner.backoff.ms" }).click();
+    await page.getByLabel("log.cleaner.backoff.ms", { exact: true }).fill("12345");
+    await page.getByRole("button", { name: "Save" }).click();
+    await page.getByRole("row", { name: /12345.*Dynamic \(cluster\)/ }).getByRole("button").click();
+    await page.getByRole("button", { name: "Reset to default" }).click();
+    await page.getByRole("row", { name: /^log.cleaner.backoff.ms.*Default$/ }).getByRole("button").click();
   });
   await check("reassignments show their progress and an estimate", "#/topics", async (page) => {
     let remainingBytes = 3 * 1024 ** 3;

@@ -124,4 +124,12 @@ export async function messages({ check, waitForText, ottla, HOSTILE, CONSOLE, OT
     assert(csv.includes(`"'=HYPERLINK(""http://x"")"`) && csv.includes('"plain"'), csv);
     assert.equal((await load("many/messages?from=oldest&format=jsonl&limit=30000")).split("\n").length, 30_001);
   });
+  ottla(["topic", "create", "customers", "--partitions", "1"]);
+  const key = "customer-0000-4711-8150";
+  ottla(["produce", "customers", "--key-separator", "|"], String.raw`${key}|{"name": "M\u00fcller \ud83d\ude00", "path": "a\\u00fc\u0022\u202e", "note": "${"long ".repeat(40)}"}`);
+  await check("escaped letters are searched and shown decoded, and a key stays on one line", "#/topics/customers?contains=Müller", async (page) => {
+    await waitForText(page, String.raw`"Müller 😀", "path": "a\\u00fc\u0022\u202e"`);
+    assert.equal(await page.getByText(key).evaluate((code) => code.getClientRects().length), 1);
+  });
+  ottla(["topic", "delete", "customers"]);
 }

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { chromium } from "playwright-core";
 import { availability } from "./availability.js";
+import { backup } from "./backup.js";
 import { connect } from "./connect.js";
 import { connectors } from "./connectors.js";
 import { groups } from "./groups.js";
@@ -18,7 +19,7 @@ import { schemas } from "./schemas.js";
 import { security } from "./security.js";
 import { topics } from "./topics.js";
 
-const { CONSOLE, REGISTRY, BROKER, OTTLA, CHROMIUM } = process.env;
+const { CONSOLE, REGISTRY, BROKER, OTTLA, CHROMIUM, CHECK_SHOTS } = process.env;
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const HOSTILE = '<img src=x onerror="document.title=1">';
 const JSON_TYPE = { "Content-Type": "application/json" };
@@ -61,6 +62,7 @@ async function check(name, path, run, { scheme = "light", width = 1280, expected
     failed = true;
     console.log(`FAIL ${name}\n${error.stack}\n${errors.join("\n")}`);
   } finally {
+    if (CHECK_SHOTS) await page.screenshot({ path: `${CHECK_SHOTS}/${name.replace(/\W+/g, "-")}.png` });
     await page.close();
   }
 }
@@ -87,6 +89,7 @@ await schemas(context);
 await security(context);
 await connectors(context);
 await connect(context);
+await backup(context);
 await scale(context);
 await landing(context);
 await availability(context);

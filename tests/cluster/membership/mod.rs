@@ -5,6 +5,7 @@ mod hosts_file;
 mod join;
 mod new_cluster;
 mod own_apis;
+mod remedies;
 mod remove;
 mod stray_standalone;
 mod voters;

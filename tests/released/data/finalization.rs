@@ -88,6 +88,17 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
 }
 
 #[test]
+fn doctor_and_the_console_name_the_command_that_finalizes() {
+    let broker = start_from(FORMAT_2_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
+    let reports = || [doctor(&broker.address), send(&broker.http_address(), "GET", "/api/cluster", "").body];
+    let command = |report: String| Some(report.split('`').find(|part| part.contains("kafka-features"))?.to_owned());
+    for command in reports().map(command) {
+        assert!(ottla().args(command.unwrap().split(' ').skip(1)).output().unwrap().status.success());
+    }
+    assert_eq!(reports().map(command), [None, None]);
+}
+
+#[test]
 fn associations_are_refused_until_the_upgrade_is_finalized() {
     let broker = start_from(FORMAT_2_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
     let body = r#"{"resourceName":"t","resourceNamespace":"n","associations":[{"schema":{"schema":"\"int\""}}]}"#;

@@ -150,6 +150,11 @@ pub(crate) fn describe_warning(finding: &client::health::Finding) -> DescribedCo
     }
 }
 
+/// A synthetic DescribeConfigs entry that carries a broker's status to the console.
+pub(crate) fn describe_status(name: &'static str, json: String) -> DescribedConfig {
+    DescribedConfig { name: name.into(), value: Some(json), documentation: None, ..node_authentication_row() }
+}
+
 /// A synthetic DescribeConfigs entry that tells `ottla doctor` that nodes are authenticated only by address.
 fn node_authentication_row() -> DescribedConfig {
     DescribedConfig {

@@ -1,12 +1,14 @@
-//! `/api/connectors`: views and controls Kafka Connect connectors.
+//! `/api/connectors`: views, creates, edits and controls Kafka Connect connectors.
 //!
 //! Requests go only to the URLs in `ottla.connect.urls`, and only for users who may describe or alter this cluster.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http_client::{HttpLimits, HttpRequest, HttpUrl, http_request_within, percent_encoded};
 use security::ClientTls;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use tokio::sync::Semaphore;
@@ -22,13 +24,21 @@ use crate::panics::{self, Panicked};
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), response_max_bytes: 16 << 20 };
 /// Limits concurrent requests, because each blocks a thread.
 static PERMITS: Semaphore = Semaphore::const_new(4);
+/// Stands for a secret in a connector's configuration.
+const HIDDEN: &str = "[hidden]";
+/// Parts of the names of secrets. Connect returns them in clear text, and does not say which they are.
+const SECRET_WORDS: [&str; 9] = ["pass", "pwd", "secret", "token", "key", "credential", "jaas", "user.info", "header"];
+/// Common settings that only look like secrets.
+const PLAIN_SUFFIXES: [&str; 6] = [".converter", ".enable", ".location", ".type", ".fields", ".url"];
+
+type Config = BTreeMap<String, Value>;
 
 /// `GET /api/connectors`
 pub(super) async fn list(session: &ConsoleSession) -> Result<Value, ApiError> {
     session.require(Operation::Describe, Resource::CLUSTER)?;
     let clusters = session.broker().config().connect_clusters();
     let start_request = |index| {
-        let task = send(Arc::clone(&clusters), index, "GET", "/connectors?expand=status".to_owned());
+        let task = send(Arc::clone(&clusters), index, "GET", "/connectors?expand=status".to_owned(), String::new());
         (index, panics::spawn(task))
     };
     let tasks: Vec<_> = (0..clusters.urls.len()).map(start_request).collect();
@@ -74,14 +84,88 @@ pub(super) async fn apply_action(
             ));
         }
     };
+    call(session, cluster, method, format!("/connectors/{}/{suffix}", percent_encoded(name)), None).await?;
+    Ok(json!({ "name": name }))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewConnector {
+    name: String,
+    config: Config,
+}
+
+/// `POST /api/connectors/CLUSTER`
+pub(super) async fn create(session: &ConsoleSession, cluster: &str, body: &[u8]) -> Result<Value, ApiError> {
+    let NewConnector { name, mut config } =
+        serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
+    restore_secrets(&mut config, &Config::new())?;
+    call(session, cluster, "POST", "/connectors".to_owned(), Some(json!({ "name": name, "config": config }))).await?;
+    Ok(json!({ "name": name }))
+}
+
+/// `GET /api/connectors/CLUSTER/NAME`
+pub(super) async fn describe(session: &ConsoleSession, cluster: &str, name: &str) -> Result<Value, ApiError> {
+    let mut config = fetch_config(session, cluster, name).await?;
+    config.iter_mut().filter(|(key, value)| may_be_secret(key, value)).for_each(|(_, value)| *value = HIDDEN.into());
+    Ok(json!({ "name": name, "config": config }))
+}
+
+/// `PUT /api/connectors/CLUSTER/NAME`: replaces the configuration.
+pub(super) async fn update(
+    session: &ConsoleSession,
+    cluster: &str,
+    name: &str,
+    body: &[u8],
+) -> Result<Value, ApiError> {
+    let mut config: Config = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
+    restore_secrets(&mut config, &fetch_config(session, cluster, name).await?)?;
+    call(session, cluster, "PUT", config_path(name), Some(json!(config))).await?;
+    Ok(json!({ "name": name }))
+}
+
+fn config_path(name: &str) -> String {
+    format!("/connectors/{}/config", percent_encoded(name))
+}
+
+async fn fetch_config(session: &ConsoleSession, cluster: &str, name: &str) -> Result<Config, ApiError> {
+    let config = call(session, cluster, "GET", config_path(name), None).await?;
+    serde_json::from_value(config).map_err(|_| unavailable("Kafka Connect did not return a configuration".to_owned()))
+}
+
+fn may_be_secret(key: &str, value: &Value) -> bool {
+    let (key, text) = (key.to_lowercase(), value.as_str().unwrap_or_default().to_lowercase());
+    let has_secret_name = SECRET_WORDS.iter().any(|word| key.contains(word))
+        && !PLAIN_SUFFIXES.iter().any(|suffix| key.ends_with(suffix));
+    // A connection string may have a password before the host, or among its parameters.
+    let has_login = text.contains('@') && text.contains(':')
+        || text.contains('=') && SECRET_WORDS.iter().any(|word| text.contains(word));
+    has_secret_name || has_login
+}
+
+fn restore_secrets(config: &mut Config, current: &Config) -> Result<(), ApiError> {
+    for (key, value) in config.iter_mut().filter(|(_, value)| **value == HIDDEN) {
+        let missing = || ApiError::invalid(format!("{key} is {HIDDEN}, but has no value to keep; enter its value"));
+        value.clone_from(current.get(key).ok_or_else(missing)?);
+    }
+    Ok(())
+}
+
+/// Sends a request that only those who may alter the Kafka cluster can make.
+async fn call(
+    session: &ConsoleSession,
+    cluster: &str,
+    method: &'static str,
+    target: String,
+    body: Option<Value>,
+) -> Result<Value, ApiError> {
     session.require(Operation::Alter, Resource::CLUSTER)?;
     let clusters = session.broker().config().connect_clusters();
     let index = cluster.parse().ok().filter(|index| *index < clusters.urls.len());
     let index = index.ok_or_else(|| {
         ApiError::new(404, "NOT_FOUND", "ottla.connect.urls has no Kafka Connect cluster at this index")
     })?;
-    send(clusters, index, method, format!("/connectors/{}/{suffix}", percent_encoded(name))).await?;
-    Ok(json!({ "name": name }))
+    send(clusters, index, method, target, body.map(|body| body.to_string()).unwrap_or_default()).await
 }
 
 /// Sends a request to the Connect cluster at index `cluster` of `clusters.urls`, and returns the response's JSON body.
@@ -91,6 +175,7 @@ async fn send(
     cluster: usize,
     method: &'static str,
     target: String,
+    body: String,
 ) -> Result<Value, ApiError> {
     let permit = PERMITS.acquire().await;
     let task = panics::spawn_blocking(move || {
@@ -99,7 +184,7 @@ async fn send(
         let tls = if cluster.is_tls { Some(clusters.tls()?) } else { None };
         let target = cluster.join_path(&target);
         // Some servers require `Content-Length: 0` on a request without a body.
-        let body = (method != "GET").then_some(("application/json", ""));
+        let body = (method != "GET").then_some(("application/json", body.as_str()));
         let request = HttpRequest { method, target: &target, authorization: clusters.authorization.as_ref(), body };
         http_request_within(cluster, tls.as_ref().map(ClientTls::for_http), request, LIMITS)
             .map_err(|error| error.to_string())
@@ -115,13 +200,37 @@ async fn send(
         status => {
             let reason =
                 json["message"].as_str().map_or_else(|| format!("Kafka Connect returned HTTP {status}"), str::to_owned);
-            // Pass on 404 and 409. Other errors, such as wrong credentials for Connect, are not the console user's
+            // Pass on 400, 404 and 409. Other errors, such as wrong credentials for Connect, are not the console user's
             // fault, so they become 502.
-            Err(ApiError::new(if [404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", reason))
+            Err(ApiError::new(if [400, 404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", reason))
         }
     }
 }
 
 fn unavailable(reason: String) -> ApiError {
     ApiError::new(502, "CONNECT_NOT_AVAILABLE", reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_recognized_by_name_and_inside_connection_strings() {
+        for (key, value, is_secret) in [
+            ("connection.Password", "x", true),
+            ("aws.secret.access.key", "x", true),
+            ("producer.override.sasl.jaas.config", "x", true),
+            ("value.converter.basic.auth.user.info", "a:b", true),
+            ("connection.url", "jdbc:postgresql://db/shop?user=a&password=b", true),
+            ("connection.url", "jdbc:oracle:thin:a/b@db", true),
+            ("connection.uri", "mongodb://a:b@db", true),
+            ("key.converter.schema.registry.url", "http://a:b@registry", true),
+            ("connection.url", "jdbc:postgresql://db/shop?ssl=true", false),
+            ("key.converter", "org.apache.kafka.connect.json.JsonConverter", false),
+            ("topics", "passengers", false),
+        ] {
+            assert_eq!(may_be_secret(key, &value.into()), is_secret, "{key}={value}");
+        }
+    }
 }

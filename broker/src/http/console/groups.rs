@@ -22,7 +22,7 @@ use lag::Lag;
 
 pub(super) use lag_history::history;
 pub(super) use max_lag::max_lag_by_topic;
-pub(super) use overview::{list, list_for_topic};
+pub(super) use overview::{add_lags, list, list_for_topic};
 pub(super) use reset_offsets::reset_offsets;
 
 /// `GET /api/groups/ID`. With `behind=true`, also reports the lag as a time: the age of the next record that the group

@@ -24,6 +24,8 @@ use crate::http::routes::HttpClient;
 
 /// The timeout for a request forwarded to another broker.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for a broker's own status. It is short because a page should show an unresponsive broker promptly.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum bytes fetched from a partition per request.
 const FETCH_BYTES: i32 = 1 << 20;
 /// Each attempt waits for `remote.fetch.max.wait.ms`.
@@ -140,6 +142,11 @@ impl ConsoleSession {
             )
         };
         response.and_then(dispatch::decode_internal_response::<R>).ok_or_else(no_response)
+    }
+
+    /// Like `send_to`, for a page that does without the response rather than wait for it.
+    pub(super) async fn ask<R: Request>(&self, broker_id: i32, request: &R) -> Option<R::Response> {
+        timeout(STATUS_TIMEOUT, self.send_to(broker_id, request)).await.ok()?.ok()
     }
 
     async fn forward(&self, broker_id: i32, request: Bytes) -> Result<Option<Bytes>, ApiError> {

@@ -4,6 +4,7 @@
 //! permissions as with any other client. The console does no background work.
 
 mod acls;
+mod backup;
 mod cluster;
 mod cluster_health;
 mod connectors;
@@ -20,12 +21,15 @@ mod produce;
 mod quotas;
 mod reassignments;
 mod record_match;
+mod replay;
 mod search;
 mod settings;
 mod snippets;
+mod storage;
 mod topic;
 mod topic_schemas;
 mod topics;
+mod transactions;
 mod users;
 
 use std::sync::Arc;
@@ -94,6 +98,8 @@ impl ApiError {
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             | ErrorCode::NOT_COORDINATOR
             | ErrorCode::NOT_CONTROLLER
+            | ErrorCode::NOT_ENOUGH_REPLICAS
+            | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
             | ErrorCode::REQUEST_TIMED_OUT => 503,
             ErrorCode::UNKNOWN_SERVER_ERROR | ErrorCode::KAFKA_STORAGE_ERROR => 500,
             _ => 400,
@@ -136,6 +142,7 @@ pub(super) fn pool(method: &str, path: &str, query: &str) -> Pool {
             let is_tail = query.text("from") == Some("now") && query.text("since_ms").is_none();
             if is_tail { Pool::Tails } else { Pool::Searches }
         }
+        [backup, verify] if backup == "backup" && verify == "verify" => Pool::Searches,
         _ => Pool::Console,
     }
 }
@@ -166,14 +173,18 @@ fn allowed_methods(path: &str) -> &'static str {
     let segments = parse_target(path, "").map(|(segments, _)| segments).unwrap_or_default();
     match segments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["cluster" | "me" | "reassignments" | "lag" | "groups" | "users" | "connectors" | "snippets"]
-        | ["brokers", _, "settings"]
+        | ["backup" | "storage" | "transactions"]
         | ["topics", _, "groups" | "schemas"]
         | ["groups", _, "history"]
         | ["acls", "check"] => "GET, HEAD",
-        ["topics"] => "GET, HEAD, POST",
+        ["topics"] | ["backup", "points"] => "GET, HEAD, POST",
+        ["brokers" | "groups", _, "settings"] => "GET, HEAD, PATCH",
+        ["connectors", _, _] => "GET, HEAD, PUT",
         ["topics" | "groups", _] => "GET, HEAD, DELETE",
         ["topics", _, "messages"] | ["acls"] => "GET, HEAD, POST, DELETE",
-        ["topics", _, "partitions" | "replicas"] | ["connectors", _, _, ..] => "POST",
+        ["topics", _, "partitions" | "replicas" | "replay"]
+        | ["connectors", _, ..]
+        | ["backup", "restore" | "verify"] => "POST",
         ["topics", _, "settings"] => "PATCH",
         ["groups", _, "offsets"] => "POST, DELETE",
         ["users", _] => "PUT, DELETE",
@@ -195,9 +206,14 @@ async fn route(
     let ok_json = |value: Value| HttpResponse::json(200, value.to_string());
     let method = if request.method() == "HEAD" { "GET" } else { request.method() };
     match (method, &path[..]) {
-        ("GET", ["cluster"]) => Ok(ok_json(cluster::describe(&session).await?)),
+        ("GET", ["cluster"]) => respond(&session, Box::pin(cluster::describe(&session))).await,
         ("GET", ["me"]) => Ok(ok_json(current_user::describe(&session))),
-        ("GET", ["brokers", id, "settings"]) => Ok(ok_json(settings::describe_broker(&session, id).await?)),
+        ("GET", ["storage"]) => respond(&session, Box::pin(storage::describe(&session))).await,
+        ("GET", ["transactions"]) => respond(&session, Box::pin(transactions::list(&session))).await,
+        ("POST", ["backup", "verify"]) => Box::pin(backup::verify(session, &request.body)).await,
+        ("POST", ["topics", name, "replay"]) => {
+            Ok(ok_json(Box::pin(replay::replay(&session, name, &request.body)).await?))
+        }
         ("GET", ["topics"]) => respond(&session, topics::list(&session)).await,
         ("POST", ["topics"]) => Ok(ok_json(topics::create(&session, &request.body).await?)),
         ("GET", ["topics", name]) => respond(&session, topic::describe(&session, name)).await,
@@ -209,7 +225,6 @@ async fn route(
             Ok(ok_json(Box::pin(reassignments::set_replication_factor(&session, name, &request.body)).await?))
         }
         ("GET", ["reassignments"]) => Ok(ok_json(Box::pin(reassignments::progress(&session)).await?)),
-        ("PATCH", ["topics", name, "settings"]) => Ok(ok_json(settings::alter(&session, name, &request.body).await?)),
         ("GET", ["topics", name, "messages"]) => Box::pin(message_search_route::read(session, name, &query)).await,
         ("POST", ["topics", name, "messages"]) => {
             Ok(ok_json(Box::pin(produce::write(&session, name, &request.body)).await?))
@@ -227,17 +242,19 @@ async fn route(
         ("GET", ["users"]) => respond(&session, users::list(&session)).await,
         ("GET", ["acls"]) => respond(&session, acls::list(&session)).await,
         ("GET", ["quotas"]) => respond(&session, quotas::list(&session)).await,
-        (_, ["users" | "acls" | "quotas" | "connectors" | "snippets", ..]) => {
-            Ok(ok_json(Box::pin(route_admin(&session, method, &path, request, &query)).await?))
-        }
-        (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me" | "reassignments"] | ["brokers", _, "settings"]) => {
+        (
+            _,
+            ["users" | "acls" | "quotas" | "connectors" | "snippets" | "backup", ..]
+            | ["brokers" | "topics" | "groups", _, "settings"],
+        ) => Ok(ok_json(Box::pin(route_admin(&session, method, &path, request, &query)).await?)),
+        (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me" | "reassignments" | "storage" | "transactions"]) => {
             Err(wrong_method())
         }
         _ => Err(ApiError::new(404, "NOT_FOUND", "no such route; see docs/http-api.md for the list of routes")),
     }
 }
 
-/// Routes requests for users, ACLs, quotas, connectors and client snippets.
+/// Routes requests for settings, users, ACLs, quotas, the backup, connectors and client snippets.
 async fn route_admin(
     session: &ConsoleSession,
     method: &str,
@@ -246,6 +263,15 @@ async fn route_admin(
     query: &Query,
 ) -> Result<Value, ApiError> {
     match (method, path) {
+        ("GET", ["brokers", id, "settings"]) => settings::describe_broker(session, id).await,
+        ("PATCH", ["brokers", id, "settings"]) => settings::alter_broker(session, id, query, &request.body).await,
+        ("PATCH", ["topics", name, "settings"]) => settings::alter_topic(session, name, &request.body).await,
+        ("GET", ["groups", id, "settings"]) => settings::describe_group(session, id).await,
+        ("PATCH", ["groups", id, "settings"]) => settings::alter_group(session, id, &request.body).await,
+        ("GET", ["backup"]) => backup::describe(session).await,
+        ("GET", ["backup", "points"]) => backup::list_points(session).await,
+        ("POST", ["backup", "points"]) => backup::request_point(session).await,
+        ("POST", ["backup", "restore"]) => backup::restore_topic(session, &request.body).await,
         ("PUT", ["users", name]) => users::set(session, name, &request.body).await,
         ("DELETE", ["users", name]) => users::delete(session, name).await,
         ("POST", ["acls"]) => acls::add(session, &request.body).await,
@@ -253,6 +279,9 @@ async fn route_admin(
         ("GET", ["acls", "check"]) => acls::check(session, query),
         ("PUT", ["quotas"]) => quotas::set(session, &request.body).await,
         ("GET", ["connectors"]) => connectors::list(session).await,
+        ("POST", ["connectors", cluster]) => connectors::create(session, cluster, &request.body).await,
+        ("GET", ["connectors", cluster, name]) => connectors::describe(session, cluster, name).await,
+        ("PUT", ["connectors", cluster, name]) => connectors::update(session, cluster, name, &request.body).await,
         ("POST", ["connectors", cluster, name, action @ ..]) => {
             connectors::apply_action(session, cluster, name, action).await
         }

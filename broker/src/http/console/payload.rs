@@ -7,7 +7,7 @@ use std::fmt;
 use bytes::Bytes;
 use protocol::records::Record;
 use record_view::csv::Cell;
-use record_view::{Coordinator, Part, hex, text};
+use record_view::{Coordinator, Part, hex, json_contains, text};
 use schemas::wire_format::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -173,10 +173,10 @@ impl<'a> Payload<'a> {
         self.decoded.as_ref().map_or(self.bytes, |decoded| decoded.json.as_bytes())
     }
 
-    /// Whether the decoded or the raw form contains `text`. Copies nothing.
+    /// Whether the decoded or the raw form contains `text`. Copies at most one JSON string at a time.
     pub(super) fn contains(&self, text: &str) -> bool {
-        self.decoded.as_ref().is_some_and(|decoded| decoded.json.contains(text))
-            || self.bytes.utf8_chunks().any(|chunk| chunk.valid().contains(text))
+        self.decoded.as_ref().is_some_and(|decoded| json_contains(&decoded.json, text))
+            || self.bytes.utf8_chunks().any(|chunk| json_contains(chunk.valid(), text))
     }
 
     /// Returns the JSON representation, truncated to `max_bytes`.

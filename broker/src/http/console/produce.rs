@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use client::partition_for_key;
+use bytes::Bytes;
+use client::{OutgoingRecord, partition_for_key};
 use protocol::ErrorCode;
 use protocol::messages::ProduceRequest;
 use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
@@ -12,7 +13,7 @@ use schemas::wire_format::{SchemaId, encode_message};
 use schemas::{Budget, Schema};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use state::cluster::NO_LEADER;
+use state::cluster::{NO_LEADER, Topic};
 
 use super::ApiError;
 use super::kafka_client::{ConsoleSession, unavailable};
@@ -85,6 +86,22 @@ pub(super) async fn write(session: &ConsoleSession, name: &str, body: &[u8]) -> 
         payload(session, new.value, new.value_encoding, new.value_schema, &new.value_message_indexes, "value").await?;
     let by_key = || key.as_ref().map_or(0, |key| partition_for_key(key, topic.partition_count()));
     let partition = new.partition.unwrap_or_else(by_key);
+    let decode =
+        |header: NewHeader| Ok((header.name, header.encoding.decode(header.value, "header value")?.map(Bytes::from)));
+    let headers = new.headers.into_iter().map(decode).collect::<Result<Vec<_>, ApiError>>()?;
+    let timestamp_ms = session.broker().clock().now().wall_ms;
+    let record = OutgoingRecord { key: key.map(Bytes::from), value: value.map(Bytes::from), headers, timestamp_ms };
+    Ok(json!({ "partition": partition, "offset": send_record(session, &topic, partition, &record).await? }))
+}
+
+/// Produces a record with acks=all, and returns its offset.
+pub(super) async fn send_record(
+    session: &ConsoleSession,
+    topic: &Topic,
+    partition: i32,
+    record: &OutgoingRecord,
+) -> Result<i64, ApiError> {
+    let name = &*topic.name;
     let Some(state) = topic.partition(partition) else {
         let message = format!("topic {name} has no partition {partition}");
         return Err(ApiError::from_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Some(message)));
@@ -92,21 +109,17 @@ pub(super) async fn write(session: &ConsoleSession, name: &str, body: &[u8]) -> 
     if state.leader == NO_LEADER {
         return Err(unavailable(name, &[partition]));
     }
-    let decode = |header: NewHeader| Ok((header.name, header.encoding.decode(header.value, "header value")?));
-    let headers = new.headers.into_iter().map(decode).collect::<Result<Vec<_>, ApiError>>()?;
     let headers: Vec<Header<'_>> =
-        headers.iter().map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() }).collect();
+        record.headers.iter().map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() }).collect();
     let mut batch = BatchBuilder::new(0);
-    batch.append(session.broker().clock().now().wall_ms, key.as_deref(), value.as_deref(), &headers);
+    batch.append(record.timestamp_ms, record.key.as_deref(), record.value.as_deref(), &headers);
     let records = Some(Records::from_chunks(vec![batch.build().into()]));
     let data = vec![PartitionProduceData { index: partition, records }];
     let topic_data = vec![TopicProduceData { name: name.to_owned(), topic_id: topic.id, partition_data: data }];
     let request = ProduceRequest { transactional_id: None, acks: ACKS_ALL, timeout_ms: TIMEOUT_MS, topic_data };
     let response = session.send_to(state.leader, &request).await?;
     match response.responses.into_iter().flat_map(|topic| topic.partition_responses).next() {
-        Some(written) if written.error_code == ErrorCode::NONE => {
-            Ok(json!({ "partition": partition, "offset": written.base_offset }))
-        }
+        Some(written) if written.error_code == ErrorCode::NONE => Ok(written.base_offset),
         Some(rejected) => Err(ApiError::from_code(rejected.error_code, rejected.error_message)),
         None => Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
     }

@@ -15,7 +15,7 @@ use super::disk_usage::DiskUsage;
 use super::kafka_client::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailable};
 use super::params::Query;
 use super::topics::TIMEOUT_MS;
-use super::{ApiError, settings};
+use super::{ApiError, settings, storage};
 
 /// In DeleteRecords, -1 means the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -35,6 +35,7 @@ pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Val
             "first_offset": first.get(&index),
             "next_offset": next.get(&index),
             "bytes": partition_sizes.get(&index),
+            "tiered_bytes": storage::tiered_bytes(&image, &topic, index),
         })
     };
     let partitions: Vec<Value> = (0..).zip(&topic.partitions).map(partition).collect();

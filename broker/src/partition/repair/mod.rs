@@ -4,3 +4,4 @@ mod log_repair;
 pub(super) mod only_replicas;
 pub(super) mod repair_state;
 pub(super) mod scrubber;
+pub(super) mod status;

@@ -7,6 +7,7 @@ use protocol::ErrorCode;
 use protocol::internal::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_group_describe::Member as ConsumerMember;
 use protocol::messages::describe_groups::DescribedGroupMember;
+use protocol::messages::streams_group_describe::{Assignment, Member as StreamsMember, TaskOffset};
 use protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
 };
@@ -42,6 +43,19 @@ pub(super) struct Member {
     host: String,
     /// The assigned partitions, by topic name.
     pub(super) assigned: BTreeMap<String, Vec<i32>>,
+    /// Only for a streams group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tasks: Option<Vec<Task>>,
+}
+
+#[derive(Serialize)]
+struct Task {
+    subtopology: String,
+    partition: i32,
+    /// "active", "standby" or "warmup".
+    role: &'static str,
+    /// The changelog records that the task has not applied to its state, if the member has reported them.
+    state_lag: Option<i64>,
 }
 
 /// Requests a group's description from its coordinator.
@@ -90,6 +104,7 @@ pub(super) async fn describe_share_group(
     let members = found.members.into_iter().map(|member| Member {
         id: member.member_id,
         instance_id: None,
+        tasks: None,
         client_id: member.client_id,
         host: member.client_host,
         assigned: member
@@ -125,6 +140,7 @@ async fn describe_streams_group(session: &ConsoleSession, coordinator: i32, id: 
     let members = found.members.into_iter().map(|member| Member {
         assigned: inputs
             .partitions(&member.assignment, |name| image.topic(name).map_or(0, |topic| topic.partition_count())),
+        tasks: Some(tasks(&member)),
         id: member.member_id,
         instance_id: member.instance_id,
         client_id: member.client_id,
@@ -138,6 +154,24 @@ async fn describe_streams_group(session: &ConsoleSession, coordinator: i32, id: 
         assignor: found.assignor_name.unwrap_or_default(),
         members: members.collect(),
     })
+}
+
+fn tasks(member: &StreamsMember) -> Vec<Task> {
+    let by_task = |offsets: &[TaskOffset]| -> BTreeMap<(String, i32), i64> {
+        let known = offsets.iter().filter(|task| task.offset >= 0);
+        known.map(|task| ((task.subtopology_id.clone(), task.partition), task.offset)).collect()
+    };
+    let (offsets, ends, mut tasks) = (by_task(&member.task_offsets), by_task(&member.task_end_offsets), Vec::new());
+    let Assignment { active_tasks, standby_tasks, warmup_tasks } = &member.assignment;
+    for (role, assigned) in [("active", active_tasks), ("standby", standby_tasks), ("warmup", warmup_tasks)] {
+        for key in
+            assigned.iter().flat_map(|ids| ids.partitions.iter().map(|index| (ids.subtopology_id.clone(), *index)))
+        {
+            let state_lag = ends.get(&key).zip(offsets.get(&key)).map(|(end, offset)| (end - offset).max(0));
+            tasks.push(Task { subtopology: key.0, partition: key.1, role, state_lag });
+        }
+    }
+    tasks
 }
 
 async fn describe_classic(session: &ConsoleSession, coordinator: i32, id: &str) -> Result<Group, ApiError> {
@@ -165,6 +199,7 @@ fn consumer_member(member: ConsumerMember) -> Member {
         client_id: member.client_id,
         host: member.client_host,
         assigned: assigned.map(|topic| (topic.topic_name, topic.partitions)).collect(),
+        tasks: None,
     }
 }
 
@@ -180,5 +215,6 @@ fn classic_member(member: DescribedGroupMember, is_consumer: bool) -> Member {
         client_id: member.client_id,
         host: member.client_host,
         assigned: assigned.map(|topic| (topic.topic, topic.partitions)).collect(),
+        tasks: None,
     }
 }

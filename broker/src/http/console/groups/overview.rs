@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use client::health::GroupLags;
 use protocol::messages::ListGroupsRequest;
 use protocol::messages::list_groups::ListedGroup;
 use protocol::{ErrorCode, Uuid};
@@ -120,6 +121,23 @@ pub(in super::super) async fn list_for_topic(session: &ConsoleSession, name: &st
     };
     let coverage = scan(session, true, add).await?;
     Ok(listing(&coverage, rows))
+}
+
+/// Measures the lag of all groups for the health checks.
+pub(in super::super) async fn add_lags(session: &ConsoleSession, found: &mut GroupLags) -> Result<(), ApiError> {
+    let mut is_exact = true;
+    let add = |GroupEntry { group, lags, .. }| {
+        let lag: Lag = lags.into_iter().flat_map(BTreeMap::into_values).sum();
+        is_exact &= lag.is_exact;
+        found.add(&group.group_id, &group.group_state, lag.records);
+    };
+    if !scan(session, true, add).await?.complete {
+        found.add_gap("groups may be missing: a coordinator is unavailable".to_owned());
+    }
+    if !is_exact {
+        found.add_gap("consumer lag is partly unknown: a partition is unavailable".to_owned());
+    }
+    Ok(())
 }
 
 fn listing(coverage: &Coverage, mut rows: Vec<(ListedGroup, i32, Option<Lag>)>) -> Listing {

@@ -1,28 +1,14 @@
 //! Checks whether an upgrade has been finalized.
 
-use std::time::Duration;
-
-use client::health::METADATA_VERSION_FEATURE;
-use protocol::messages::ApiVersionsRequest;
 use protocol::messages::api_versions::ApiVersionsResponse;
-use tokio::time::timeout;
+use security::escape::ShellWord;
 
-use super::advertised::ConnectedBroker;
-use super::report::Finding;
+use super::{BrokerReport, Finding, METADATA_VERSION_FEATURE};
 
 /// Returns a warning if any broker supports a newer metadata version than the cluster uses.
-pub(super) async fn check(bootstrap: &str, brokers: &[ConnectedBroker], check_timeout: Duration) -> Option<Finding> {
-    let request = ApiVersionsRequest {
-        client_software_name: "ottla".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-        ..Default::default()
-    };
-    let mut levels = Vec::new();
-    for broker in brokers {
-        if let Ok(Ok(response)) = timeout(check_timeout, broker.connection.send(&request)).await {
-            levels.push((broker.node_id, supported_and_finalized(&response)));
-        }
-    }
+pub(super) fn upgrade(bootstrap: &str, reports: &[BrokerReport]) -> Option<Finding> {
+    let levels = |report: &BrokerReport| Some((report.broker_id, supported_and_finalized(report.versions.as_ref()?)));
+    let levels: Vec<_> = reports.iter().filter_map(levels).collect();
     let (supported, finalized) = levels.iter().filter_map(|(_, levels)| *levels).max()?;
     if finalized >= supported {
         return None;
@@ -30,7 +16,8 @@ pub(super) async fn check(bootstrap: &str, brokers: &[ConnectedBroker], check_ti
     let older = levels.iter().filter(|(_, levels)| levels.is_none_or(|(max, _)| max < supported));
     let older: Vec<String> = older.map(|(node_id, _)| node_id.to_string()).collect();
     let command = format!(
-        "ottla kafka-features --bootstrap-server {bootstrap} upgrade --feature {METADATA_VERSION_FEATURE}={supported}"
+        "ottla kafka-features --bootstrap-server {} upgrade --feature {METADATA_VERSION_FEATURE}={supported}",
+        ShellWord(bootstrap)
     );
     let message = format!("the upgrade is not finalized: the cluster uses metadata version {finalized} of {supported}");
     let remedy = match older.is_empty() {

@@ -1,16 +1,10 @@
-//! Checks memory limits and disk space, which can stop an otherwise healthy broker.
+//! Checks memory limits, which can stop an otherwise healthy broker.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use client::health::size;
-use client::{ClientError, health};
-use protocol::ErrorCode;
-use protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
-use tokio::time::timeout;
 
-use super::advertised::ConnectedBroker;
 use super::report::Finding;
 
 /// The threshold for treating a memory limit as unlimited. A v1 cgroup without a limit reports a value close to
@@ -68,30 +62,6 @@ fn read_number(path: &Path) -> Option<u64> {
 fn oom_kills(directory: &Path) -> Option<u64> {
     let events = fs::read_to_string(directory.join("memory.events.local")).ok()?;
     events.lines().find_map(|line| line.strip_prefix("oom_kill "))?.trim().parse().ok()
-}
-
-/// Checks that a broker's log directories are online and how full their volumes are.
-pub(super) async fn disk(broker: &ConnectedBroker, check_timeout: Duration) -> Vec<Finding> {
-    let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
-    let broker_name = format!("broker {}", broker.node_id);
-    match timeout(check_timeout, broker.connection.send(&request)).await {
-        Ok(Ok(response)) if response.error_code == ErrorCode::NONE => {
-            response.results.iter().map(|directory| health::log_dir(broker.node_id, directory)).collect()
-        }
-        Ok(Ok(response)) => vec![unknown_usage_warning(&broker_name, &response.error_code.to_string())],
-        Ok(Err(ClientError::Unsupported { .. })) => {
-            vec![unknown_usage_warning(&broker_name, "the broker does not support DescribeLogDirs")]
-        }
-        Ok(Err(error)) => vec![unknown_usage_warning(&broker_name, &error.to_string())],
-        Err(_) => {
-            vec![unknown_usage_warning(&broker_name, &format!("timed out after {} ms", check_timeout.as_millis()))]
-        }
-    }
-}
-
-fn unknown_usage_warning(broker_name: &str, reason: &str) -> Finding {
-    let remedy = "run `df -h` on the broker's host";
-    Finding::warn("disk", format!("{broker_name}: disk usage is unknown: {reason}"), remedy)
 }
 
 #[cfg(test)]
