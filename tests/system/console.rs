@@ -245,9 +245,11 @@ fn settings_of_brokers_and_groups_are_changed_and_reset() {
             changed["settings"].as_array().expect("settings").iter().find(|entry| entry["name"] == name).unwrap();
         assert_eq!(json!([found["value"], found["source"]]), expected, "{path}");
     }
-    for (path, body) in
-        [(&*own, r#"{"node.id": "7"}"#), ("groups/g/settings", r#"{"share.delivery.count.limit": "x"}"#)]
-    {
+    for (path, body) in [
+        (&*own, r#"{"node.id": "7"}"#),
+        (&own, r#"{"retention.ms": "1"}"#),
+        ("groups/g/settings", r#"{"share.delivery.count.limit": "x"}"#),
+    ] {
         assert_eq!(api(&broker, "PATCH", path, body).status, 400, "{body}");
     }
 }

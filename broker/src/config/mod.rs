@@ -36,6 +36,7 @@ pub(crate) use dynamic::validate::{
 };
 pub(crate) use keys::reference::reference;
 pub use keys::support::check_setting;
+pub(crate) use keys::support::is_broker_key;
 pub(crate) use keys::unsupported::harmless_keys as harmless_key_names;
 pub use load::{ConfigError, ConfigInput};
 pub(crate) use memory_limits::Limits;

@@ -401,28 +401,37 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
         reassignment::replication_factor::validate(cluster, &args.name, factor).await?;
     }
     let (name, is_text) = (&args.name, args.output.output == Format::Table);
-    let report = |line: String| if is_text { print_text(&(line + "\n")) } else { Ok(()) };
-    let configs: BTreeMap<_, _> = changes.iter().cloned().collect();
-    // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
-    if !changes.is_empty() {
-        configs::alter(cluster, ResourceType::Topic, name, changes, false).await?;
-        report(format!("updated the configuration of topic {name}"))?;
+    if let Some(partitions) = args.partitions.filter(|_| !changes.is_empty()) {
+        topics::add_partitions(cluster, name, partitions, None, true).await?;
     }
-    if let Some(partitions) = args.partitions {
-        topics::add_partitions(cluster, name, partitions, None, false).await?;
-        report(format!("topic {name} now has {partitions} partitions"))?;
+    // This has only the changes that were made, because a later one may still fail.
+    let mut result = json!({ "name": name });
+    let mut report = |field: &str, value: serde_json::Value, line: String| {
+        result[field] = value;
+        if is_text { print_text(&(line + "\n")) } else { Ok(()) }
+    };
+    let outcome: Outcome = async {
+        // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
+        if !changes.is_empty() {
+            configs::alter(cluster, ResourceType::Topic, name, changes.clone(), false).await?;
+            report(
+                "configs",
+                json!(BTreeMap::from_iter(changes)),
+                format!("updated the configuration of topic {name}"),
+            )?;
+        }
+        if let Some(partitions) = args.partitions {
+            topics::add_partitions(cluster, name, partitions, None, false).await?;
+            report("partitions", json!(partitions), format!("topic {name} now has {partitions} partitions"))?;
+        }
+        let Some(factor) = args.replication_factor else { return Ok(()) };
+        let line = reassignment::replication_factor::run(cluster, name, factor, args.wait).await?;
+        report("replication_factor", json!(factor), line)
     }
-    if let Some(factor) = args.replication_factor {
-        report(reassignment::replication_factor::run(cluster, name, factor, args.wait).await?)?;
-    }
-    let result = json!({
-        "name": name,
-        "configs": configs,
-        "partitions": args.partitions,
-        "replication_factor": args.replication_factor,
-        "complete": args.replication_factor.is_none() || !args.wait.no_wait,
-    });
-    print_result(args.output, &result, "")
+    .await;
+    result["complete"] = json!(outcome.is_ok() && (args.replication_factor.is_none() || !args.wait.no_wait));
+    let printed = print_result(args.output, &result, "");
+    outcome.and(printed)
 }
 
 async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {

@@ -31,7 +31,7 @@ pub fn backup(status: &BackupResponse) -> Vec<Finding> {
         let remedy = "run `ottla backup now`, which shows the progress of the upload and any problem";
         findings.push(match status.point_started_ms {
             0 => Finding::warn(CHECK, format!("this cluster has no restore point in {bucket} yet"), remedy),
-            _ if age_ms > 2 * status.interval_ms + GRACE_MS => Finding::warn(CHECK, description, remedy),
+            _ if age_ms > 2 * status.interval_ms + GRACE_MS => Finding::warn(CHECK, description, remedy).consequence(),
             _ => Finding::ok(CHECK, description),
         });
     }
@@ -39,7 +39,8 @@ pub fn backup(status: &BackupResponse) -> Vec<Finding> {
         let description = format!("broker {}: {}", problem.broker_id, problem.summary);
         findings.push(match summary::WARNINGS.contains(&problem.summary.as_str()) {
             true => Finding::warn(CHECK, description, &problem.detail),
-            false => Finding::fail(CHECK, description, &problem.detail),
+            false => Finding::fail(CHECK, description, &problem.detail)
+                .consequence_if(problem.blocks_restore_points || problem.summary == summary::PARTIAL_POINT),
         });
     }
     if !status.restoring_topics.is_empty() {

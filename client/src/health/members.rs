@@ -32,6 +32,7 @@ pub(super) fn members(
     brokers: &[DescribeClusterBroker],
     controller: Option<i32>,
     since_contact_ms: &BTreeMap<i32, i64>,
+    has_offline_partitions: bool,
 ) -> Vec<Finding> {
     let (fenced, serving): (Vec<_>, Vec<_>) = brokers.iter().partition(|broker| broker.is_fenced);
     let mut findings = vec![match controller {
@@ -47,10 +48,18 @@ pub(super) fn members(
         let id = broker.broker_id;
         let last_seen = since_contact_ms.get(&id).map(|ms| format!(", last seen {} ago", duration(*ms)));
         let description = format!("broker {id} is fenced{}", last_seen.unwrap_or_default());
-        let remedy = format!(
-            "restart the broker, or check its log; if it is gone for good, start a new node with --join and run \
-             `ottla cluster remove {id}`, or continue with fewer replicas: `ottla cluster remove {id} --lower-replication-factor`"
-        );
+        // A node can be removed only by a quorum, and only if its replicas can be copied from others.
+        let if_gone = match controller {
+            Some(_) if has_offline_partitions => "it can be removed once no partition is offline".to_owned(),
+            Some(_) => format!(
+                "if it is gone for good, start a new node with --join and run `ottla cluster remove {id}`, or continue \
+                 with fewer replicas: `ottla cluster remove {id} --lower-replication-factor`"
+            ),
+            None => {
+                "if most voters are gone for good, recover the cluster as docs/troubleshooting.md describes".to_owned()
+            }
+        };
+        let remedy = format!("restart the broker, or check its log; {if_gone}");
         findings.push(Finding::warn(CHECK, description, remedy).cause());
     }
     findings
@@ -89,10 +98,10 @@ mod tests {
         let since_contact_ms = time_since_contact(&quorum);
         assert_eq!(since_contact_ms, BTreeMap::from([(1, 0), (2, 100), (3, 90_000)]));
         let broker = |broker_id| DescribeClusterBroker { broker_id, is_fenced: broker_id == 3, ..Default::default() };
-        let found = members(&[1, 2, 3].map(broker), Some(1), &since_contact_ms);
+        let found = members(&[1, 2, 3].map(broker), Some(1), &since_contact_ms, false);
         assert_eq!(found[0].what, "broker 1 is the controller; 2 brokers are active");
         assert_eq!(found[1].what, "broker 3 is fenced, last seen 1 min ago");
-        assert_eq!(members(&[1].map(broker), None, &since_contact_ms)[0].level, Level::Fail);
+        assert_eq!(members(&[1].map(broker), None, &since_contact_ms, false)[0].level, Level::Fail);
     }
 
     #[test]

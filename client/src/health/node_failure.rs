@@ -81,7 +81,7 @@ impl Impact {
 
     fn remedy(self) -> &'static str {
         match self {
-            Impact::OnlyReplica => "add replicas once this node and another broker are running",
+            Impact::OnlyReplica => "add replicas once there are several brokers, and all are running",
             Impact::OnlyInSyncReplica | Impact::MaybeOnlyCompleteReplica => {
                 "keep its disk until the other replicas are in sync"
             }
@@ -145,10 +145,12 @@ impl Topology<'_> {
             consequences.push(impact.consequence(&affected.describe()));
             let factor = self.metadata.brokers.len().min(3);
             remedies.push(match (impact, &affected.first_user_topic) {
-                (Impact::OnlyReplica, Some(topic)) if !is_down && factor > 1 => format!(
-                    "add replicas to each topic, as with `ottla topic alter --replication-factor {factor} {}`",
-                    ShellOperand(topic)
-                ),
+                (Impact::OnlyReplica, Some(topic)) if factor > 1 && self.brokers.iter().all(|one| !one.is_fenced) => {
+                    format!(
+                        "add replicas to each topic, as with `ottla topic alter --replication-factor {factor} {}`",
+                        ShellOperand(topic)
+                    )
+                }
                 _ => impact.remedy().to_owned(),
             });
             if *impact == Impact::OnlyReplica && !affected.internal.is_empty() {

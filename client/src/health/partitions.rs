@@ -191,7 +191,7 @@ fn remedy(election: Option<&str>, down: &[i32], lagging: &[i32]) -> String {
         ),
         (_, Some(election)) => format!(
             "{restart}; {replace}, and accept the loss of its records with `{election}`, for each partition that stays \
-             offline"
+             offline; a backup may still have them (docs/backup.md)"
         ),
         ([], _) => "wait for the replicas to catch up; if they stay behind, check the lagging broker's log, disk and \
              network"

@@ -131,9 +131,10 @@ impl Survey {
 
     /// Checks the membership, the partitions and the fault tolerance.
     fn cluster(&self) -> Vec<Finding> {
+        let is_offline = self.metadata.topics.iter().flat_map(|topic| &topic.partitions).any(|one| one.leader_id < 0);
         let (mut findings, members) = match &self.members {
             Ok(Some(found)) => {
-                (members::members(&found.brokers, found.controller, &found.ms_since_contact), Some(found))
+                (members::members(&found.brokers, found.controller, &found.ms_since_contact, is_offline), Some(found))
             }
             Ok(None) => (Vec::new(), None),
             Err(reason) => (vec![Finding::warn(members::CHECK, reason, LOG_REMEDY)], None),

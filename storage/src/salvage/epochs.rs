@@ -1,5 +1,5 @@
 //! Corrects a batch whose leader epoch is out of order. No checksum covers that field, and the next start rebuilds the log's
-//! epochs from it: one wrong value would make every follower look diverged for ever.
+//! epochs from it: one wrong value would make every follower look diverged forever.
 //!
 //! The records of such a batch are intact, and all other replicas start empty, so any epoch that is in order will do.
 

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { mkdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { spareAddress, startBroker } from "./extra_broker.js";
 
@@ -10,6 +11,8 @@ const SETTLE_TIMEOUT_MS = 60_000;
 
 export async function availability({ check, waitForText, OTTLA }) {
   const nodes = [1, 2, 3].map((id) => ({ id, client: spareAddress(), controller: spareAddress(), http: spareAddress() }));
+  const bucket = `${process.env.SCRATCH}/shared-bucket`;
+  mkdirSync(bucket);
   const kills = await Promise.all(nodes.map(({ id, client, controller, http }) => startBroker(`node${id}`, {
     "node.id": id,
     "process.roles": "broker,controller",
@@ -17,6 +20,8 @@ export async function availability({ check, waitForText, OTTLA }) {
     "controller.quorum.voters": nodes.map((node) => `${node.id}@${node.controller}`).join(","),
     listeners: `PLAINTEXT://${client},CONTROLLER://${controller}`,
     "ottla.http.listener": http,
+    "ottla.bucket": `file://${bucket}`,
+    "ottla.backup.interval.ms": 1000,
     // One coordinator per broker, without failover.
     "offsets.topic.num.partitions": 3,
     "offsets.topic.replication.factor": 1,
@@ -80,6 +85,10 @@ export async function availability({ check, waitForText, OTTLA }) {
     assert.doesNotMatch(await page.locator(".notice li", { hasText: "single" }).first().locator("summary").textContent(), /__consumer_offsets.*single/);
     assert.match(await page.locator(".notice").first().textContent(), /^Broker 3 is fenced.*Consequences.*offline/);
   }, { origin });
+  await check("the backup with a broker down", "#/backup", async (page) => {
+    await waitForText(page, "the newest restore point lacks unavailable partitions");
+    await page.getByRole("row", { name: /Partial/ }).first().waitFor();
+  }, { origin });
   await check("storage with a broker down", "#/storage", async (page) => {
     await waitForText(page, "No report from broker 3");
     assert.equal(await page.getByText("No replica is known to be damaged").count(), 0);
@@ -96,6 +105,6 @@ export async function availability({ check, waitForText, OTTLA }) {
     assert.equal(await page.locator(".state.good").count(), 0);
   }, { origin });
   await check("the topic list without a quorum", "#/topics", (page) => waitForText(page, "Stale metadata"), { origin });
-  for (const name of ["transactions", "storage"]) await check(`${name} without a quorum`, `#/${name}`, (page) => waitForText(page, "Stale metadata"), { origin });
+  for (const name of ["transactions", "storage", "backup"]) await check(`${name} without a quorum`, `#/${name}`, (page) => waitForText(page, "Stale metadata"), { origin });
   await kills[0]();
 }

@@ -4,6 +4,11 @@ use super::key_table;
 use super::unknown;
 use super::unsupported::{self, Handling};
 
+/// Whether the broker has a setting of this name, which may have a listener's prefix.
+pub(crate) fn is_broker_key(name: &str) -> bool {
+    key_table::broker_key(super::per_listener::listener_key(name).unwrap_or(name)).is_some()
+}
+
 /// Checks one broker setting on its own, without its conflicts with other settings.
 ///
 /// # Errors

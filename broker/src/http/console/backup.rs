@@ -31,7 +31,9 @@ async fn send(session: &ConsoleSession, request: &BackupRequest) -> Result<Backu
 /// `GET /api/backup`
 pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError> {
     let mut status = send(session, &BackupRequest::default()).await?;
-    let findings = client::health::backup(&status);
+    let mut findings = client::health::backup(&status);
+    // The causes of an outage are not among these.
+    findings.iter_mut().for_each(|finding| finding.outage = None);
     status.restoring_topics.retain(|name| session.authorize_quietly(Operation::Describe, Resource::topic(name)));
     let has_point = status.point_started_ms > 0;
     Ok(json!({
@@ -112,7 +114,12 @@ pub(super) async fn restore_topic(session: &ConsoleSession, body: &[u8]) -> Resu
         restore_generation: generation,
         ..Default::default()
     };
-    let point_ms = send(session, &request).await?.restored_point_ms;
+    // The broker's remedies name the options of the command line.
+    let without_options = |error: ApiError| ApiError {
+        message: error.message.replace(" with --as", "").replace(" with --at", ""),
+        ..error
+    };
+    let point_ms = send(session, &request).await.map_err(without_options)?.restored_point_ms;
     Ok(json!({ "name": request.restore_as, "time_ms": point_ms }))
 }
 
@@ -129,7 +136,9 @@ pub(super) async fn verify(session: ConsoleSession, body: &[u8]) -> Result<HttpR
     let is_busy = |_| ApiError::new(409, "INVALID_REQUEST", "this broker is already verifying a restore point");
     let (permit, archive) = (VERIFICATIONS.try_acquire().map_err(is_busy)?, archive(&session)?.clone());
     let key = points(&session, &archive).await?.into_iter().rfind(|key| key.time_ms <= time_ms.unwrap_or(LATEST));
-    let key = key.ok_or_else(|| ApiError::new(404, "NOT_FOUND", "there is no restore point at or before this time"))?;
+    let key = key.ok_or_else(|| {
+        ApiError::new(404, "NOT_FOUND", "the bucket has no restore point of this cluster, or none that early")
+    })?;
     let (lines, receiver) = mpsc::channel(1);
     crate::panics::spawn(async move {
         let last = tokio::select! {

@@ -26,6 +26,8 @@ const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), respons
 static PERMITS: Semaphore = Semaphore::const_new(4);
 /// Stands for a secret in a connector's configuration.
 const HIDDEN: &str = "[hidden]";
+/// A shorter value would be found all over a message.
+const SECRET_MIN_BYTES: usize = 4;
 /// Parts of the names of secrets. Connect returns them in clear text, and does not say which they are.
 const SECRET_WORDS: [&str; 9] = ["pass", "pwd", "secret", "token", "key", "credential", "jaas", "user.info", "header"];
 /// Common settings that only look like secrets.
@@ -38,7 +40,13 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Value, ApiError> {
     session.require(Operation::Describe, Resource::CLUSTER)?;
     let clusters = session.broker().config().connect_clusters();
     let start_request = |index| {
-        let task = send(Arc::clone(&clusters), index, "GET", "/connectors?expand=status".to_owned(), String::new());
+        let task = send(
+            Arc::clone(&clusters),
+            index,
+            "GET",
+            "/connectors?expand=info&expand=status".to_owned(),
+            String::new(),
+        );
         (index, panics::spawn(task))
     };
     let tasks: Vec<_> = (0..clusters.urls.len()).map(start_request).collect();
@@ -60,9 +68,34 @@ fn connectors(response: Value) -> Result<Vec<Value>, ApiError> {
     let unexpected =
         || unavailable("unexpected response; check that the URL points to Kafka Connect 2.3 or later".to_owned());
     let Value::Object(all) = response else { return Err(unexpected()) };
-    let status =
-        |connector: &Value| connector.get("status").filter(|status| status.is_object()).cloned().ok_or_else(unexpected);
-    all.values().map(status).collect()
+    let status = |(_, mut connector): (String, Value)| {
+        let config: Config = serde_json::from_value(connector["info"]["config"].clone()).unwrap_or_default();
+        let mut status = connector.get_mut("status").filter(|status| status.is_object()).ok_or_else(unexpected)?.take();
+        hide_in_traces(&mut status, &config);
+        Ok(status)
+    };
+    all.into_iter().map(status).collect()
+}
+
+fn hide_in_traces(status: &mut Value, config: &Config) {
+    match status {
+        Value::Array(tasks) => tasks.iter_mut().for_each(|task| hide_in_traces(task, config)),
+        Value::Object(fields) => fields.iter_mut().for_each(|field| match field {
+            (name, Value::String(trace)) if name == "trace" => *trace = without_secrets(trace, config),
+            (_, value) => hide_in_traces(value, config),
+        }),
+        _ => {}
+    }
+}
+
+/// Connectors quote their configuration in errors and stack traces.
+fn without_secrets(text: &str, config: &Config) -> String {
+    let secrets = config.iter().filter(|(key, value)| may_be_secret(key, value));
+    let mut secrets: Vec<&str> =
+        secrets.filter_map(|(_, value)| value.as_str()).filter(|text| text.len() >= SECRET_MIN_BYTES).collect();
+    // One secret may contain another.
+    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+    secrets.into_iter().fold(text.to_owned(), |text, secret| text.replace(secret, HIDDEN))
 }
 
 /// `POST /api/connectors/CLUSTER/NAME/restart`, `pause` or `resume`, and `tasks/ID/restart`
@@ -100,7 +133,9 @@ pub(super) async fn create(session: &ConsoleSession, cluster: &str, body: &[u8])
     let NewConnector { name, mut config } =
         serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
     restore_secrets(&mut config, &Config::new())?;
-    call(session, cluster, "POST", "/connectors".to_owned(), Some(json!({ "name": name, "config": config }))).await?;
+    call(session, cluster, "POST", "/connectors".to_owned(), Some(json!({ "name": name, "config": config })))
+        .await
+        .map_err(|error| ApiError { message: without_secrets(&error.message, &config), ..error })?;
     Ok(json!({ "name": name }))
 }
 
@@ -120,7 +155,9 @@ pub(super) async fn update(
 ) -> Result<Value, ApiError> {
     let mut config: Config = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
     restore_secrets(&mut config, &fetch_config(session, cluster, name).await?)?;
-    call(session, cluster, "PUT", config_path(name), Some(json!(config))).await?;
+    call(session, cluster, "PUT", config_path(name), Some(json!(config)))
+        .await
+        .map_err(|error| ApiError { message: without_secrets(&error.message, &config), ..error })?;
     Ok(json!({ "name": name }))
 }
 
@@ -144,9 +181,19 @@ fn may_be_secret(key: &str, value: &Value) -> bool {
 }
 
 fn restore_secrets(config: &mut Config, current: &Config) -> Result<(), ApiError> {
-    for (key, value) in config.iter_mut().filter(|(_, value)| **value == HIDDEN) {
-        let missing = || ApiError::invalid(format!("{key} is {HIDDEN}, but has no value to keep; enter its value"));
-        value.clone_from(current.get(key).ok_or_else(missing)?);
+    for (key, value) in config {
+        let problem = match current.get(key) {
+            _ if value.is_object() || value.is_array() => "must be a single value",
+            Some(secret) if *value == HIDDEN => {
+                value.clone_from(secret);
+                continue;
+            }
+            _ if value.as_str().is_some_and(|text| text.contains(HIDDEN)) => {
+                "has the mark of a hidden value, which can stand only for its whole, present value; enter the value"
+            }
+            _ => continue,
+        };
+        return Err(ApiError::invalid(format!("{key} {problem}")));
     }
     Ok(())
 }
@@ -214,6 +261,18 @@ fn unavailable(reason: String) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_is_neither_quoted_in_a_trace_nor_replaced_by_its_mark() {
+        let config = json!({ "password": "hunter2", "url": "db://a:hunter2@host", "topics": "orders" });
+        let status = json!({ "tasks": [{ "trace": "orders: db://a:hunter2@host refused hunter2" }] });
+        let listed = connectors(json!({ "c": { "info": { "config": config }, "status": status } })).ok().unwrap();
+        assert_eq!(listed[0]["tasks"][0]["trace"], "orders: [hidden] refused [hidden]");
+        let current = serde_json::from_value(config).unwrap();
+        for edited in [json!({ "url": "[hidden]&ssl=true" }), json!({ "new": HIDDEN }), json!({ "config": {} })] {
+            assert!(restore_secrets(&mut serde_json::from_value(edited).unwrap(), &current).is_err());
+        }
+    }
 
     #[test]
     fn secrets_are_recognized_by_name_and_inside_connection_strings() {

@@ -153,6 +153,11 @@ async fn alter(
         let config_operation = if value.is_some() { SET } else { DELETE };
         AlterableConfig { name, config_operation, value }
     };
+    // Kafka's API stores any name for a broker, for the sake of plugins, so a typing error would have no effect.
+    let is_unknown = |name: &&String| resource_type == BROKER && !config::is_broker_key(name);
+    if let Some(name) = settings.iter().filter(|(_, value)| value.is_some()).map(|(name, _)| name).find(is_unknown) {
+        return Err(ApiError::from_code(ErrorCode::INVALID_CONFIG, Some(format!("{name} is not a broker setting"))));
+    }
     let configs = settings.into_iter().map(change).collect();
     let resource = AlterConfigsResource { resource_type, resource_name: name.to_owned(), configs };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
