@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use state::cluster::{MetadataVersion, NO_LEADER, PartitionState};
+use state::cluster::{Image, MetadataVersion, NO_LEADER, PartitionState};
 
 use crate::broker::Broker;
 use crate::config::Roles;
@@ -141,7 +141,7 @@ impl Health {
         let partitions = image.topics().flat_map(|topic| &topic.partitions);
         let local = partitions.filter(|partition| partition.replicas.contains(&broker.node_id()));
         match local.filter(|partition| partition.replicas.iter().any(|id| is_out_of_sync(partition, *id))).count() {
-            0 => Ok(()),
+            0 => check_new_replicas(&broker, &image),
             count => Err(format!("under-replicated partitions with a replica on this node: {count}")),
         }
     }
@@ -171,6 +171,23 @@ impl Health {
         self.has_caught_up.store(true, Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// Checks that no partition needs this broker only until its new replicas are in sync, as when one node has become three.
+fn check_new_replicas(broker: &Broker, image: &Image) -> Result<(), String> {
+    let (pending, _) = broker.cluster().topics_to_raise(image).unzip();
+    for topic in image.topics() {
+        let is_pending = pending.as_ref().is_some_and(|names| names.contains(&*topic.name));
+        let needs_broker = |state: &PartitionState| {
+            (is_pending || state.adding.iter().any(|id| !state.isr.contains(id)))
+                && state.isr.contains(&broker.node_id())
+                && state.isr.len() <= image.min_insync_replicas(&topic.name).max(1)
+        };
+        if topic.partitions.iter().any(needs_broker) {
+            return Err("partitions need this node until their new replicas are in sync".into());
+        }
+    }
+    Ok(())
 }
 
 /// Whether the broker's replica is outside the ISR of a partition that has a leader. Replicas that a reassignment is

@@ -125,11 +125,10 @@ impl Cluster {
         self.start_moves(image, &moves).await
     }
 
-    async fn raise_default_factors(self: &Arc<Self>, image: &Image) -> Result<Step, String> {
+    /// The topics that are about to gain replicas, if any, and their new replication factor.
+    pub(crate) fn topics_to_raise<'a>(&self, image: &'a Image) -> Option<(BTreeSet<&'a str>, NonZeroUsize)> {
         let default_factor = usize::try_from(self.config().default_replication_factor).unwrap_or(1);
-        let Some(factor) = achievable_factor(image, default_factor).and_then(NonZeroUsize::new) else {
-            return Ok(Step::Idle);
-        };
+        let factor = achievable_factor(image, default_factor).and_then(NonZeroUsize::new)?;
         let can_gain = |state: &PartitionState| {
             state.replicas.len() < factor.get() && !state.is_reassigning() && image.is_active(state.leader)
         };
@@ -139,9 +138,11 @@ impl Cluster {
             .map(|topic| &*topic.name)
             .filter(|name| !is_internal(name) && *name != SCHEMAS_TOPIC)
             .collect();
-        if topics.is_empty() {
-            return Ok(Step::Idle);
-        }
+        (!topics.is_empty() && image.metadata_version() >= MetadataVersion::V3).then_some((topics, factor))
+    }
+
+    async fn raise_default_factors(self: &Arc<Self>, image: &Image) -> Result<Step, String> {
+        let Some((topics, factor)) = self.topics_to_raise(image) else { return Ok(Step::Idle) };
         let (layout, free_bytes) = self.layout_with_sizes(image).await;
         let moves = replica_planner::raise_replication_factor(&layout, &topics, factor);
         check_disk_space(&moves, &free_bytes).map_err(|error| error.to_string())?;

@@ -1,6 +1,9 @@
 //! `--join`: a standalone node grows into a cluster.
 
-use super::{await_exit, prepare, run_failing, run_ok, start, until_logged, until_quorum, until_replicas};
+use test_support::binary_under_test::{ottla, run_to_completion};
+use test_support::supervisor::Supervisor;
+
+use super::{await_exit, prepare, run_failing, run_ok, start, until_logged, until_quorum, until_ready, until_replicas};
 use crate::acked_record_checks::check_acknowledged;
 use crate::load::Load;
 use crate::test_cluster::create_topic;
@@ -113,4 +116,30 @@ async fn joining_requires_the_cluster_secret_and_an_empty_directory() {
     joiner.start();
     assert!(!joiner.wait().success() && joiner.log().contains("belongs to a standalone node"), "{}", joiner.log());
     until_quorum(&mut nodes, &[1], &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_node_is_not_safe_to_restart_until_the_new_ones_have_its_records() {
+    let (mut nodes, joiners) = prepare(3, 1, &[]);
+    nodes.start_all();
+    until_ready(&mut nodes, 1).await;
+    let mut produce = ottla();
+    produce.args(["produce", "grown", "-b", &nodes.nodes[&1].client_address()]);
+    let records = format!("{}\n", "x".repeat(1000)).repeat(20_000);
+    assert!(run_to_completion(produce, records).status.success());
+    run_ok(&nodes, "config set --topic grown leader.replication.throttled.replicas=*");
+    run_ok(&nodes, "config set --broker 1 leader.replication.throttled.rate=1");
+    joiners.into_iter().for_each(|node| start(&mut nodes, node));
+    for id in [2, 3] {
+        until_ready(&mut nodes, id).await;
+    }
+    // A rolling update asks from this moment on, which is before the copying starts.
+    let is_copying = async |nodes: &Supervisor| {
+        assert!(nodes.nodes[&1].http_get("/restartz").is_err());
+        nodes.nodes[&1].log().contains("adding replicas to the topics").then_some(()).ok_or(String::new())
+    };
+    nodes.wait_until("the copying starts", is_copying).await;
+    assert!(nodes.nodes[&1].http_get("/restartz").is_err());
+    run_ok(&nodes, "config unset --broker 1 leader.replication.throttled.rate");
+    nodes.wait_until("node 1 is safe to restart", async |nodes| nodes.nodes[&1].http_get("/restartz")).await;
 }
