@@ -1,5 +1,6 @@
 //! Balances a cluster. The goals, highest priority first: drained brokers hold nothing, each partition is spread over
-//! the racks, and the brokers have equal numbers of replicas, similar disk usage and equal numbers of preferred leaders.
+//! the racks, and the brokers have equal numbers of replicas, similar disk usage and equal numbers of preferred leaders,
+//! first within each topic and then in total.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -153,6 +153,24 @@ fn leadership_passes_through_a_third_broker_without_copying() {
 }
 
 #[test]
+fn leaders_are_even_within_each_topic_and_in_total() {
+    for seed in 0..200 {
+        let (mut rng, mut layout) = (fastrand::Rng::with_seed(seed), cluster("aaa"));
+        (0..50).for_each(|_| add_partition(&mut layout, "__consumer_offsets", &[1, 2, 3], 0));
+        let topics: Vec<String> = (0..rng.usize(1..12)).map(|number| number.to_string()).collect();
+        for topic in &topics {
+            (0..rng.usize(1..8)).for_each(|_| add_partition(&mut layout, topic, &[1, 2, 3], 0));
+        }
+        let (after, copies) = balanced(&layout, &[]);
+        assert!(copies == 0 && spread(&leader_counts(&after)) <= 1, "seed {seed}");
+        for topic in &topics {
+            let leaders = per_broker(&after, |one, id| (*one.topic == **topic && one.replicas[0] == id).into());
+            assert!(spread(&leaders) <= 1, "seed {seed}: {leaders:?}");
+        }
+    }
+}
+
+#[test]
 fn impossible_requests_are_refused() {
     let mut layout = cluster("aaa");
     add_partition(&mut layout, "t", &[1, 2], 0);
