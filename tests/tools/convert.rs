@@ -23,6 +23,20 @@ fn values_go_to_standard_output_and_omissions_to_both() {
 }
 
 #[test]
+fn whole_numbers_are_converted_in_any_spelling() {
+    for spelling in ["1.048576e+07", "10485760.0", "0xA00000", "10_485_760"] {
+        let input = RESOURCES.replacen(
+            "\n    config:\n",
+            &format!("\n    config:\n      replica.fetch.max.bytes: {spelling}\n"),
+            1,
+        );
+        let values = String::from_utf8(convert(&["-"], input.as_bytes()).stdout).unwrap();
+        let line = values.lines().find(|line| line.contains("replica.fetch.max.bytes"));
+        assert!(line.is_some_and(|line| line.contains("10485760") && !line.starts_with('#')), "{spelling}: {values}");
+    }
+}
+
+#[test]
 fn a_field_name_cannot_end_its_comment() {
     let input = RESOURCES.replace("  entityOperator:", "  \"a\\nb: 1\\Lc: 1\\Nd: 1\": 1\n  entityOperator:");
     let values = String::from_utf8(convert(&["-"], input.as_bytes()).stdout).unwrap();

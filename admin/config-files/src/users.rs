@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::kubernetes::{Resource, object_name};
+use crate::numbers::{parse_integer, ratio};
 use crate::sources::Source;
 use crate::topics::SourceLocation;
 use crate::unknown_keys;
@@ -291,7 +292,7 @@ fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, LineError> {
     let mut quotas = BTreeMap::new();
     for (key, name) in QUOTA_KEYS.into_iter().zip(KAFKA_QUOTA_NAMES) {
         let Some(node) = get(node, key) else { continue };
-        let limit = text_of(node).and_then(|text| text.parse().ok());
+        let limit = text_of(node).and_then(|text| ratio(text).or_else(|| Some(parse_integer(text)? as f64)));
         let limit = limit.filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
         quotas.insert(name, limit.ok_or_else(|| error_at(node, &format!("{key}: expected a number greater than 0")))?);
     }

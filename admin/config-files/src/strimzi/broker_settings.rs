@@ -4,6 +4,7 @@ use super::SettingCheck;
 use super::field::Field;
 use super::listeners::Security;
 use super::values::{Values, string};
+use crate::numbers::parse_integer;
 
 /// Strimzi ignores the settings with these prefixes, so they must not start to apply now.
 const IGNORED_PREFIXES: [&str; 16] = [
@@ -58,7 +59,11 @@ pub(super) fn convert(
 ) -> Result<(), String> {
     let Some(config) = kafka.get("config")? else { return Ok(()) };
     for (name, field) in config.entries()? {
-        let value = field.text()?.trim();
+        let written = field.text()?.trim();
+        // Helm renders a large number as 1.048576e+07. Text that only looks like a number is valid as it is.
+        let number =
+            parse_integer(written).filter(|_| check_setting(name, written).is_err()).map(|number| number.to_string());
+        let value = number.as_deref().unwrap_or(written);
         match check(name, value, security).map_err(str::to_owned).and_then(|()| check_setting(name, value)) {
             Ok(()) => values.set_entry("config", name, string(value)),
             Err(reason) => field.note(SECURITY_WORDS.iter().any(|word| name.contains(word)), &reason),

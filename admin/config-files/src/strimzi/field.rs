@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Omission;
+use crate::numbers::parse_integer;
 use crate::yaml::{self, Node, Value};
 
 /// What the conversion has done with the input so far.
@@ -133,7 +134,9 @@ impl<'a> Field<'a> {
     }
 
     pub(super) fn number(&self) -> Result<u16, String> {
-        self.text()?.parse().map_err(|_| self.error("expected a whole number from 0 to 65535"))
+        parse_integer(self.text()?)
+            .and_then(|number| number.try_into().ok())
+            .ok_or_else(|| self.error("expected a whole number from 0 to 65535"))
     }
 
     /// Returns the value, which must be one of `allowed`.

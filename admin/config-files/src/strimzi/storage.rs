@@ -79,5 +79,6 @@ fn size_bytes(size: &Field<'_>) -> Result<f64, String> {
     let (number, suffix) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
     let unit_bytes = UNITS.iter().find(|(unit, _)| *unit == suffix).map(|(_, bytes)| bytes);
     let bytes = number.parse::<f64>().ok().zip(unit_bytes).map(|(number, unit_bytes)| number * unit_bytes);
+    let bytes = bytes.or_else(|| Some(crate::numbers::parse_integer(text)? as f64));
     bytes.filter(|bytes| (1.0..1e18).contains(bytes)).ok_or_else(|| size.error("expected a size such as 100Gi"))
 }
