@@ -5,6 +5,7 @@ package main
 import (
 	_ "embed"
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -56,9 +57,8 @@ func render(loaded *chart.Chart, name, namespace string, values map[string]any, 
 	if err != nil {
 		return nil, err
 	}
-	notesFile := path.Join(loaded.Name(), "templates", "NOTES.txt")
-	result := &rendered{notes: files[notesFile]}
-	delete(files, notesFile)
+	result := &rendered{notes: files[path.Join(loaded.Name(), "templates", "NOTES.txt")]}
+	maps.DeleteFunc(files, func(name, _ string) bool { return path.Base(name) == "NOTES.txt" })
 	result.hooks, result.manifests, err = releaseutil.SortManifests(files, nil, releaseutil.InstallOrder)
 	return result, err
 }

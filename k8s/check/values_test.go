@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"helm.sh/helm/v3/pkg/chart"
 	"helm.sh/helm/v3/pkg/chart/loader"
 	"helm.sh/helm/v3/pkg/chartutil"
 	"sigs.k8s.io/yaml"
@@ -187,5 +188,26 @@ func TestUnsupportedValuesAreReported(t *testing.T) {
 		if got := renderOutput(t, "default", changes); strings.HasPrefix(got, "rejected: ") {
 			t.Error(got)
 		}
+	}
+}
+
+func TestChartWorksAsDependency(t *testing.T) {
+	for _, isEnabled := range []bool{true, false} {
+		dependency := &chart.Dependency{Name: "ottla", Version: "*", Alias: "kafka", Condition: "kafka.enabled"}
+		parent := &chart.Chart{Metadata: &chart.Metadata{APIVersion: "v2", Name: "shop", Version: "1.0.0", Dependencies: []*chart.Dependency{dependency}}}
+		parent.AddDependency(load(t))
+		result, err := render(parent, "shop", "default", map[string]any{
+			"global": map[string]any{"imageRegistry": "mirror.example", "postgresql": map[string]any{"database": "shop"}},
+			"kafka":  map[string]any{"enabled": isEnabled},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(result.text(false), "mirror.example/") != isEnabled {
+			t.Errorf("enabled=%v:\n%s", isEnabled, result.text(false))
+		}
+	}
+	if _, err := render(load(t), "kafka", "default", map[string]any{"enabled": false}); err == nil {
+		t.Error("without a parent chart, enabled=false has no effect and must be rejected")
 	}
 }

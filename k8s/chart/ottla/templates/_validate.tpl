@@ -26,7 +26,7 @@ is rendered. files/supported-values.yaml lists the valid values; files/unsupport
   {{- $findings := dict "problems" list "notes" list "mistyped" false -}}
   {{- $unsupported := .Files.Get "files/unsupported-values.yaml" | fromYaml -}}
   {{- range $key := list "heapOpts" "resourcesPreset" "logPersistence" "autoscaling" }}{{ $_ := set $unsupported (printf "broker.%s" $key) (get $unsupported $key) }}{{ end -}}
-  {{- include "ottla.validateTree" (dict "values" .Values "supported" $supported "unsupported" $unsupported "path" "" "findings" $findings) -}}
+  {{- include "ottla.validateTree" (dict "values" .Values "supported" $supported "unsupported" $unsupported "path" "" "findings" $findings "isDependency" (contains "/charts/" .Template.BasePath)) -}}
   {{- if not $findings.mistyped -}}
     {{- include "ottla.translateLegacyValues" . -}}
     {{- include "ottla.buildPools" (dict "root" . "shared" $shared) -}}
@@ -69,6 +69,8 @@ is rendered. files/supported-values.yaml lists the valid values; files/unsupport
     {{- include "ottla.checkType" (dict "context" $ "path" $path "value" $value "kind" $kind) -}}
   {{- else if hasKey $.unsupported $path -}}
     {{- include "ottla.checkUnsupported" (dict "context" $ "path" $path "value" $value "entry" (get $.unsupported $path)) -}}
+  {{- else if or (eq $.path "global") (and (eq $path "enabled") $.isDependency) -}}
+    {{- /* These belong to a parent chart, or are shared with other charts. */ -}}
   {{- else if and (regexMatch "^(auth|sasl|tls|broker|externalAccess[.]broker|kafkaConnect)[.]" $path) (not (include "ottla.isEnabled" (dict "value" $value "allowed" list))) -}}
     {{- /* Other charts have many more values in these groups. A disabled one needs no support, so it is accepted. */ -}}
   {{- else -}}
