@@ -88,11 +88,12 @@ sleep() { echo $(( $(date) + $1 )) >"$CLOCK"; }
 timeout() { shift; "$@"; }
 wget() {
   case "$*" in
-    *//$POD_NAME.kafka-headless.kafka.svc.cluster.local:8080/readyz) $READY ;;
-    */restartz) [ "$(date)" -lt "$FROM" ] || [ "$(date)" -ge "$UNTIL" ] || { echo "wget: server returned error: HTTP/1.1 $STATUS" >&2; false; } ;;
+    *//127.0.0.1:8080/readyz) [ -z "$UNREADY" ] || { echo "wget: $UNREADY" | tr _ ' ' >&2; false; } ;;
+    *//127.0.0.1:8080/restartz) [ "$(date)" -lt "$FROM" ] || [ "$(date)" -ge "$UNTIL" ] || { echo "wget: server returned error: HTTP/1.1 $STATUS" >&2; false; } ;;
     *) false ;;
   esac
 }
+nslookup() { [ "$2" = "$POD_NAME.kafka-headless.kafka.svc.cluster.local" ] && echo "$DNS"; }
 `
 
 // TestTerminatingBrokerWaitsUntilItCanStop runs the preStop hook of each pool's first pod.
@@ -105,7 +106,14 @@ func TestTerminatingBrokerWaitsUntilItCanStop(t *testing.T) {
 		{three, "", "3"},
 		{three, "UNTIL=100", "103"},
 		{three, "UNTIL=9999", "603"},
-		{three, "UNTIL=9999 READY=false", "3"},
+		{three, "UNTIL=9999 UNREADY=HTTP/1.1_503", "3"},
+		{three, "UNTIL=9999 UNREADY=Connection_refused", "3"},
+		// No other failure is permission.
+		{three, "UNTIL=100 UNREADY=timed_out", "103"},
+		{three, "UNTIL=100 STATUS=500", "103"},
+		{three, "UNTIL=100 DNS=SERVFAIL", "103"},
+		// An uninstall has removed the Service.
+		{three, "UNTIL=9999 DNS=NXDOMAIN", "13"},
 		// An older image has no /restartz.
 		{three, "UNTIL=9999 STATUS=404", "3"},
 		{single, "", "0"},
@@ -127,7 +135,7 @@ func TestTerminatingBrokerWaitsUntilItCanStop(t *testing.T) {
 		hook := pod.Containers[0].Lifecycle.PreStop.Exec.Command
 		command := exec.Command(hook[0], hook[1], simulatedProbes+hook[2])
 		command.Env = append(os.Environ(), "POD_NAME="+set.Name+"-0", "CLOCK="+filepath.Join(t.TempDir(), "clock"))
-		command.Env = append(command.Env, strings.Fields("READY=true STATUS=503 FROM=0 UNTIL=0 "+scenario.env)...)
+		command.Env = append(command.Env, strings.Fields("UNREADY= DNS= STATUS=503 FROM=0 UNTIL=0 "+scenario.env)...)
 		if output, err := command.CombinedOutput(); err != nil || strings.TrimSpace(string(output)) != scenario.stopsAt {
 			t.Errorf("%+v: %v %s", scenario, err, output)
 		}

@@ -371,12 +371,13 @@ spec:
                 - /bin/sh
                 - -c
                 - |-
-                  get() { timeout 2 wget -q -Y off -O /dev/null "http://kafka-0.kafka-headless.kafka.svc.cluster.local:8080/$1" 2>&1; }
+                  get() { timeout 5 wget -q -Y off -O /dev/null "http://127.0.0.1:8080/$1" 2>&1 && echo ' 200'; }
                   deadline=$(( $(date +%s) + 600 ))
-                  calm=0
-                  while get readyz > /dev/null && [ "$(date +%s)" -lt "$deadline" ]; do
-                    if get restartz | grep -q ' 503'; then calm=0; else calm=$(( calm + 1 )); fi
+                  calm=0 unnamed=0
+                  while [ "$(date +%s)" -lt "$deadline" ] && [ $unnamed -lt 10 ] && ! get readyz | grep -q -e ' 503' -e refused; do
+                    if get restartz | grep -q -e ' 200' -e ' 404'; then calm=$(( calm + 1 )); else calm=0; fi
                     if [ $calm -gt 0 ]; then break; fi
+                    if timeout 2 nslookup -type=a "kafka-0.kafka-headless.kafka.svc.cluster.local" 2>&1 | grep -q NXDOMAIN; then unnamed=$(( unnamed + 1 )); else unnamed=0; fi
                     sleep 1
                   done
           resources:

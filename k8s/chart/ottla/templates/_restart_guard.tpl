@@ -21,9 +21,10 @@ It deletes pods instead of evicting them, so the PodDisruptionBudget does not ap
 {{- end }}
 
 {{/*
-The preStop hook. A terminating broker keeps serving while /restartz answers 503. It does not wait if it is not ready itself,
-as after its removal, or if its own name no longer resolves, as after an uninstall. The last line gives the Services time to
-drop the pod. The image's busybox crashes on wget -T, hence timeout.
+The preStop hook. A terminating broker keeps serving until /restartz answers 200, or 404 in an older image. No other answer or
+error is permission, and the requests need no DNS. It does not wait if it is not running or not ready itself, as after its removal, or
+if DNS keeps answering that its name does not exist, as after an uninstall. The last line gives the Services time to drop the pod.
+The image's busybox crashes on wget -T, hence timeout.
 
 Two StatefulSets roll independently, so the broker pool yields: it waits until the answer has been 200 for longer than
 the other pool takes from one restart to the next.
@@ -32,12 +33,13 @@ the other pool takes from one restart to the next.
 {{- $isMultiNode := include "ottla.isMultiNode" . -}}
 {{- $yields := eq .pool.kind "broker" -}}
 {{- $pod := ternary "$POD_NAME" (printf "%s-0" .pool.name) (ne $isMultiNode "") -}}
-get() { timeout 2 wget -q -Y off -O /dev/null "http://{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}:{{ int .Values.http.containerPort }}/$1" 2>&1; }
+get() { timeout 5 wget -q -Y off -O /dev/null "http://127.0.0.1:{{ int .Values.http.containerPort }}/$1" 2>&1 && echo ' 200'; }
 deadline=$(( $(date +%s) + {{ include "ottla.guardSeconds" . }} ))
-calm=0
-while get readyz > /dev/null && [ "$(date +%s)" -lt "$deadline" ]; do
-  if get restartz | grep -q ' 503'; then calm=0; else calm=$(( calm + 1 )); fi
+calm=0 unnamed=0
+while [ "$(date +%s)" -lt "$deadline" ] && [ $unnamed -lt 10 ] && ! get readyz | grep -q -e ' 503' -e refused; do
+  if get restartz | grep -q -e ' 200' -e ' 404'; then calm=$(( calm + 1 )); else calm=0; fi
   if [ $calm -gt {{ ternary 10 0 $yields }} ]; then {{ ternary "exit 0" "break" $yields }}; fi
+  if timeout 2 nslookup -type=a "{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}" 2>&1 | grep -q NXDOMAIN; then unnamed=$(( unnamed + 1 )); else unnamed=0; fi
   sleep 1
 done
 {{- if $isMultiNode }}
