@@ -22,10 +22,17 @@ fn without_comments(text: &str) -> String {
         // Keep a line on which code follows the closing `*/`, as it may after a type annotation.
         let opens_comment = trimmed.starts_with("/*") && trimmed.find("*/").is_none_or(|end| end + 2 == trimmed.len());
         if !(in_comment || opens_comment || trimmed.starts_with("//") || trimmed.is_empty()) {
-            kept.push_str(trimmed);
+            kept.push_str(&without_annotations(trimmed));
             kept.push('\n');
         }
         in_comment = (in_comment || opens_comment) && !trimmed.ends_with("*/");
     }
     kept
+}
+
+/// Removes the type annotations within a line, which only the type checker reads.
+fn without_annotations(line: &str) -> String {
+    let mut parts = line.split("/** @");
+    let start = parts.next().unwrap_or_default().to_owned();
+    parts.fold(start, |kept, part| kept + part.split_once("*/").map_or(part, |(_, code)| code.trim_start()))
 }
