@@ -6,6 +6,7 @@
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft::{KafkaHandler, MultiNodeConfig};
 use tracing::{error, info};
@@ -17,6 +18,8 @@ use super::standalone_or_cluster::blocking;
 use super::{BrokerError, member_marker, prepare_certificates};
 use crate::cluster::{Cluster, JoinRequest};
 use crate::config::{BrokerConfig, ConfigSource};
+
+const MARKER_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
 /// cluster member. A node whose controller list names only itself (`is_listed`) listens from the start. Any other node
@@ -80,11 +83,20 @@ async fn open_controller_listener(source: ConfigSource) -> Result<(BrokerConfig,
     Ok((config, multi_node))
 }
 
+/// Retries until the marker is written, so that a disk that is full for a moment does not keep the other node out for good.
 async fn record_join(config: &BrokerConfig, address: Option<(String, u16)>) {
-    let data_dir = config.data_dir().clone();
-    match blocking(move || member_marker::write(&data_dir, address)).await.flatten() {
-        Ok(()) => info!("another node is joining; restarting as a member of the cluster"),
-        Err(error) => keep_serving(&error.into()).await,
+    let mut is_reported = false;
+    loop {
+        let (data_dir, address) = (config.data_dir().clone(), address.clone());
+        match blocking(move || member_marker::write(&data_dir, address)).await.flatten() {
+            Ok(()) => return info!("another node is joining; restarting as a member of the cluster"),
+            Err(_) if is_reported => {}
+            Err(error) => {
+                error!("another node cannot join until the data directory is writable; check the disk: {error}")
+            }
+        }
+        is_reported = true;
+        tokio::time::sleep(MARKER_RETRY_DELAY).await;
     }
 }
 

@@ -143,3 +143,16 @@ async fn the_first_node_is_not_safe_to_restart_until_the_new_ones_have_its_recor
     run_ok(&nodes, "config unset --broker 1 leader.replication.throttled.rate");
     nodes.wait_until("node 1 is safe to restart", async |nodes| nodes.nodes[&1].http_get("/restartz")).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_joins_once_the_first_one_can_write_to_its_disk_again() {
+    let (mut nodes, joiners) = prepare(2, 1, &[]);
+    nodes.start_all();
+    until_ready(&mut nodes, 1).await;
+    let obstacle = nodes.nodes[&1].data_dir.join("ottla-joined");
+    std::fs::create_dir(&obstacle).unwrap();
+    joiners.into_iter().for_each(|node| start(&mut nodes, node));
+    until_logged(&mut nodes, "another node cannot join until the data directory is writable").await;
+    std::fs::remove_dir(obstacle).unwrap();
+    until_ready(&mut nodes, 2).await;
+}
