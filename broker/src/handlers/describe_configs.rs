@@ -2,7 +2,7 @@
 //!
 //! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
-use client::health::{Finding, Level, WARNING_KEY, corrupt_logs, offline_logs, rejected_writes};
+use client::health::{Finding, Level, WARNING_KEY, corrupt_logs, hanging_transactions, offline_logs, rejected_writes};
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
@@ -14,6 +14,7 @@ use super::broker_loggers;
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, authorize_configs};
 use crate::config::{self, DescribedConfig};
 use crate::context::Context;
+use crate::memory::blocking;
 use crate::partition::RepairStatus;
 
 /// The config type of an unknown key.
@@ -150,8 +151,11 @@ fn warnings(context: &Context) -> Vec<Finding> {
         (count > 0).then(|| finding(context.broker.node_id(), count, &names))
     };
     let partitions = context.broker.partitions();
-    let logs =
-        [report(partitions.offline_only_replicas(), offline_logs), report(partitions.corrupt_logs(), corrupt_logs)];
+    let logs = [
+        report(partitions.offline_only_replicas(), offline_logs),
+        report(partitions.corrupt_logs(), corrupt_logs),
+        report(hanging(context), hanging_transactions),
+    ];
     let mut findings: Vec<_> = logs.into_iter().flatten().chain(registry).collect();
     for dir in partitions.dirs() {
         if let (reserve_bytes, true) = dir.space.reserve() {
@@ -162,6 +166,20 @@ fn warnings(context: &Context) -> Vec<Finding> {
     findings.extend(context.broker.check_certificates().into_iter().filter(|finding| finding.level != Level::Ok));
     findings.extend(context.broker.share_partitions().findings(may_describe));
     findings
+}
+
+/// The partitions led here whose oldest open transaction has been idle for twice as long as any coordinator allows.
+fn hanging(context: &Context) -> Vec<TopicPartition> {
+    let limit_ms =
+        context.broker.clock().now().wall_ms - 2 * i64::from(context.broker.config().transaction.max_timeout_ms);
+    let mut partitions = context.broker.partitions().all();
+    partitions.retain(|partition| partition.is_leader() && partition.log().first_open_txn_offset().is_some());
+    if !partitions.is_empty() {
+        blocking(|| {
+            partitions.retain(|one| one.log().first_open_txn_written_ms().is_some_and(|time_ms| time_ms < limit_ms))
+        });
+    }
+    partitions.iter().map(|partition| partition.log().partition().clone()).collect()
 }
 
 /// Describes a client metrics subscription, or returns the defaults if it does not exist.

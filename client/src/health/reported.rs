@@ -27,15 +27,28 @@ pub fn corrupt_logs(broker_id: i32, count: usize, names: &[String]) -> Finding {
     failed_logs(broker_id, "has corrupt records in", count, names)
 }
 
+/// Like [`offline_logs`], for partitions with a transaction that has outlived every timeout. An unclean election leaves one if
+/// it loses the transaction's marker.
+#[must_use]
+pub fn hanging_transactions(broker_id: i32, count: usize, names: &[String]) -> Finding {
+    let what =
+        describe_logs(broker_id, "has a hanging transaction, at which read_committed consumers stop, in", count, names);
+    let remedy = format!(
+        "run `kafka-transactions find-hanging --broker-id {broker_id}`, and end each with `kafka-transactions abort`, which \
+         discards its records in that partition"
+    );
+    Finding::warn(LOGS_CHECK, what, remedy)
+}
+
 fn failed_logs(broker_id: i32, problem: &str, count: usize, names: &[String]) -> Finding {
+    let remedy = format!("find the cause and the remedy among the errors in the log of broker {broker_id}");
+    Finding::fail(LOGS_CHECK, describe_logs(broker_id, problem, count, names), remedy)
+}
+
+fn describe_logs(broker_id: i32, problem: &str, count: usize, names: &[String]) -> String {
     let partitions = if count == 1 { "1 partition".to_owned() } else { format!("{count} partitions") };
     let names = if names.is_empty() { String::new() } else { format!(": {}", abbreviated_list(names)) };
-    let what = format!("broker {broker_id} {problem} {partitions}{names}");
-    Finding::fail(
-        LOGS_CHECK,
-        what,
-        format!("find the cause and the remedy among the errors in the log of broker {broker_id}"),
-    )
+    format!("broker {broker_id} {problem} {partitions}{names}")
 }
 
 /// The value of the entry for a warning.

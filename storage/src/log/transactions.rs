@@ -75,6 +75,11 @@ impl PartitionLog {
         lock(&self.unstable_txns).first_open
     }
 
+    /// Returns when the oldest open transaction was last written to, by the broker's clock. Waits for a writer.
+    pub fn first_open_txn_written_ms(&self) -> Option<i64> {
+        lock(&self.writer).producers.first_open_txn_written_ms()
+    }
+
     /// Makes all transaction markers written so far durable. Otherwise compaction could drop records based on a marker
     /// that a power failure then loses, and a later marker could give that transaction a different outcome.
     pub(crate) fn flush_markers(&self) -> Result<(), StorageError> {

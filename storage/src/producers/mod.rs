@@ -162,6 +162,12 @@ impl ProducerStates {
         self.open_txns.first_key_value().map(|(first_offset, _)| *first_offset)
     }
 
+    /// Returns when the oldest open transaction was last written to, by the broker's clock.
+    pub(crate) fn first_open_txn_written_ms(&self) -> Option<i64> {
+        let (_, id) = self.open_txns.first_key_value()?;
+        self.producers.get(id).map(|producer| producer.last_seen_ms)
+    }
+
     /// Returns the state of every producer, ordered by producer ID.
     pub(crate) fn states(&self) -> Vec<ProducerState> {
         let state = |(id, producer): (&i64, &ProducerEntry)| ProducerState {

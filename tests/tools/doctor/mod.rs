@@ -12,7 +12,10 @@ use std::time::{Duration, Instant};
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use serde_json::Value;
 use test_support::binary_under_test::ottla;
+use test_support::broker_process::BrokerProcess;
 use test_support::tool_broker::{DEADLINE, ToolBroker};
+use test_support::topics::create_topic;
+use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
 use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};
 
@@ -66,6 +69,24 @@ fn healthy_broker_passes_and_no_test_topic_remains() {
     let listed = ottla().args(["topic", "list", "--internal", "-b", &broker.address]).output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();
     assert!(listed.starts_with("NAME") && !listed.contains("doctor"), "{listed}");
+}
+
+#[tokio::test]
+async fn hanging_transaction_gives_a_warning_until_it_is_aborted() {
+    let broker =
+        BrokerProcess::start(&["transaction.max.timeout.ms=500", "transaction.partition.verification.enable=false"]);
+    let cluster = client::Cluster::connect(&broker.address, "test").await.unwrap();
+    create_topic(&cluster, "t", 1, &[]).await;
+    let mut producer = RawTransactionalProducer::init(&cluster, "id", TransactionProtocol::V1, 500).await;
+    assert!(!producer.produce("t", 0, &["unknown to the coordinator"]).await.is_error());
+    let is_reported = || doctor(&broker.address, &["--read-only"]).1.contains("consumers stop, in 1 partition: t-0");
+    let started = Instant::now();
+    while !is_reported() {
+        assert!(started.elapsed() < DEADLINE);
+    }
+    let abort = ["abort", "--topic", "t", "--partition", "0", "--start-offset", "0"];
+    let status = ottla().args(["kafka-transactions", "--bootstrap-server", &broker.address]).args(abort).status();
+    assert!(status.unwrap().success() && !is_reported());
 }
 
 #[test]

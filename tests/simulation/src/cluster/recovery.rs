@@ -121,7 +121,10 @@ async fn resolve_refused_elections(world: &World) {
     let is_logged = |text: &str| world.nodes().iter().any(|node| node.process().output().contains(text));
     // The third replica has the rotted records, but it lags, so no replica has everything.
     let rotted_id = world.settled_segments.borrow().0;
-    if world.has_rotted.get() && is_logged(&format!("the most complete log, on broker {rotted_id}, is damaged")) {
+    let is_rotted_best = is_logged(&format!("the most complete log, on broker {rotted_id}, is damaged"));
+    if world.has_rotted.get()
+        && (is_rotted_best || world.node(rotted_id).is_some_and(|node| has_leaderless_damage(&node)))
+    {
         eprintln!("no intact replica is left, so the run ends");
         world.is_unrecoverable.notify_one();
         std::future::pending::<()>().await;
@@ -132,6 +135,14 @@ async fn resolve_refused_elections(world: &World) {
     if is_victim_best || is_logged("a replica lost its data, and no other replica has any records") {
         let _ = world.command("kafka-leader-election --election-type unclean --all-topic-partitions").await;
     }
+}
+
+/// Whether the node cannot open its replica of a partition whose most complete log is damaged too.
+fn has_leaderless_damage(node: &Node) -> bool {
+    let output = node.process().output();
+    let refusals = output.lines().filter(|line| line.contains("the most complete log"));
+    let mut partitions = refusals.filter_map(|line| Some(line.rsplit_once(" partition=")?.1));
+    partitions.any(|partition| output.contains(&format!("its files are kept partition={partition} ")))
 }
 
 fn refuses_to_start(node: &Node) -> bool {
