@@ -11,7 +11,7 @@ use rustls::pki_types::UnixTime;
 use rustls::sign::SigningKey;
 
 use crate::Secret;
-use crate::certificate::{Certificate, bit_string_bytes};
+use crate::certificate::{CLIENT_AUTH, Certificate, SERVER_AUTH, bit_string_bytes};
 use crate::der::{BIT_STRING, EXPLICIT_0, OCTET_STRING, OID, Reader, SEQUENCE, element, integer, sequence};
 use crate::der_time::write_time;
 use crate::distinguished_name::encode_common_name;
@@ -97,6 +97,26 @@ impl CertificateAuthority {
     /// # Errors
     /// If a name is not valid in a certificate.
     pub fn issue(&self, common_name: &str, names: &[String], days: u32) -> Result<IssuedCertificate, String> {
+        // Brokers are also clients of each other.
+        self.issue_for(&[SERVER_AUTH, CLIENT_AUTH], common_name, names, days)
+    }
+
+    /// Issues a certificate that no server can use, whatever its name is.
+    ///
+    /// # Errors
+    /// If the system's random number generator fails.
+    pub fn issue_to_client(&self, common_name: &str, days: u32) -> Result<IssuedCertificate, String> {
+        self.issue_for(&[CLIENT_AUTH], common_name, &[], days)
+    }
+
+    fn issue_for(
+        &self,
+        purposes: &[&[u8]],
+        common_name: &str,
+        names: &[String],
+        days: u32,
+    ) -> Result<IssuedCertificate, String> {
+        let purposes: Vec<u8> = purposes.iter().flat_map(|purpose| element(OID, &[purpose])).collect();
         let ca_certificate = Certificate::read(&self.certificate).ok_or("the CA certificate is corrupt")?;
         let key = generate_key()?;
         let hash = digest(&SHA1_FOR_LEGACY_USE_ONLY, ca_certificate.key.bits);
@@ -104,11 +124,7 @@ impl CertificateAuthority {
         let mut extensions = [
             critical_extension(&[0x55, 0x1d, 19], &sequence(&[])),
             critical_extension(&[0x55, 0x1d, 15], &[BIT_STRING, 2, 7, 0b1000_0000]),
-            // The extended key usage is both serverAuth and clientAuth, because brokers are also clients of each other.
-            extension(
-                &[0x55, 0x1d, 37],
-                &sequence(&[&[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 2]]),
-            ),
+            extension(&[0x55, 0x1d, 37], &sequence(&[&purposes])),
             key_identifier(&key.public)?,
             extension(&[0x55, 0x1d, 35], &sequence(&[&authority_key_id])),
         ]

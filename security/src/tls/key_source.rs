@@ -2,11 +2,14 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::path::{Path, PathBuf};
 
 use crate::Secret;
 
 /// The maximum size of a key or certificate file. It is large enough for a bundle of all public CAs.
 const MAX_BYTES: u64 = 16 << 20;
+/// The settings that may name a directory of PEM files.
+const DIRECTORY_SETTINGS: [&str; 2] = ["ssl.truststore.location", "ssl.ca.location"];
 
 /// A setting that provides keys or certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +99,12 @@ impl KeystoreSource {
             };
             format!("{} cannot be read ({error}): {remedy}", self.name())
         };
-        File::open(path).map_err(read_error)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(read_error)?;
+        let is_directory = DIRECTORY_SETTINGS.contains(&self.setting) && Path::new(path).is_dir();
+        for file in if is_directory { pem_files(path).map_err(read_error)? } else { vec![path.into()] } {
+            let room = (MAX_BYTES + 1).saturating_sub(bytes.len() as u64);
+            File::open(file).map_err(read_error)?.take(room).read_to_end(&mut bytes).map_err(read_error)?;
+            bytes.extend(is_directory.then_some(b'\n'));
+        }
         if bytes.len() as u64 > MAX_BYTES {
             return Err(format!(
                 "{} is larger than 16 MiB, which is too large for a key store: correct the path",
@@ -105,4 +113,13 @@ impl KeystoreSource {
         }
         Ok(bytes)
     }
+}
+
+/// The `*.crt` and `*.pem` files of a directory, sorted so that their digest changes only with their contents.
+fn pem_files(directory: &str) -> std::io::Result<Vec<PathBuf>> {
+    let mut files =
+        std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
+    files.retain(|file| file.extension().is_some_and(|extension| extension == "crt" || extension == "pem"));
+    files.sort();
+    Ok(files)
 }

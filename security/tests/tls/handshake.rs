@@ -143,6 +143,26 @@ fn client_certificates_follow_ssl_client_auth() {
 }
 
 #[test]
+fn truststore_directory_trusts_each_ca_and_user_certificate_cannot_serve() {
+    let (ca, clients_ca, directory) = (TestCa::new("ca"), TestCa::new("clients"), tempfile::tempdir().unwrap());
+    let write =
+        |name: &str, ca: &TestCa| std::fs::write(directory.path().join(name), ca.0.certificate_pem().trim()).unwrap();
+    let trust = ("ssl.truststore.location", directory.path().to_str().unwrap());
+    let (broker, user) = (ca.0.issue("kafka", &[], 2).unwrap(), clients_ca.0.issue_to_client("kafka", 2).unwrap());
+    let connect = |server_side: &IssuedCertificate, client_side: &IssuedCertificate| {
+        let server = server(&[&keystore_settings(server_side)[..], &[trust, ("ssl.client.auth", "required")]].concat());
+        let client = client(&[&keystore_settings(client_side)[..], &[trust]].concat());
+        handshake(&server.unwrap(), &client.unwrap(), "kafka").is_ok()
+    };
+    write("ca.crt", &ca);
+    write("clients.crt.old", &clients_ca);
+    assert!(connect(&broker, &broker) && !connect(&broker, &user));
+    write("clients.pem", &clients_ca);
+    assert!(connect(&broker, &broker) && connect(&broker, &user));
+    assert!(!connect(&user, &broker));
+}
+
+#[test]
 fn client_verifies_broker_host_name_and_issuer() {
     let ca = TestCa::new("ca");
     let broker = ca.server(&[]);

@@ -140,7 +140,8 @@ pub(crate) static SSL_KEYS: &[Key] = &[
     Key::unset(
         "ssl.truststore.location",
         String,
-        "The trust store file with the CA certificates for clients and other brokers.",
+        "The trust store with the CA certificates for clients and other brokers: a file, or a directory of `*.crt` and \
+         `*.pem` files.",
     )
     .per_broker(),
     Key::unset(
