@@ -21,6 +21,7 @@ use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
 use crate::inspect_log::LogCommand;
 use crate::kafka_tools::{self, BrokerLaunch, KafkaToolCall};
+use crate::kubernetes::KubernetesCommand;
 use crate::perf::PerfCommand;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
@@ -100,6 +101,7 @@ pub(crate) enum NativeCommand {
     Backup(BackupCommand),
     Cert(CertCommand),
     Convert(ConvertCommand),
+    Kubernetes(KubernetesCommand),
     Cluster(OutputArgs),
     Balance(BalanceArgs),
     RemoveNodes(RemoveArgs),
@@ -258,6 +260,9 @@ enum Command {
     /// Convert Strimzi resources into values for the Helm chart (works offline)
     #[command(subcommand)]
     Convert(ConvertCommand),
+    /// Reconcile KafkaTopic and KafkaUser resources, or read a node's label (the Helm chart runs these)
+    #[command(subcommand)]
+    Kubernetes(KubernetesCommand),
     /// Print a shell completion script
     ///
     /// To enable completion in the current shell, run `source <(ottla completion bash)`. Bash, zsh and fish also complete
@@ -348,6 +353,7 @@ impl CommandLine {
             Command::Connector(args) => NativeCommand::Connector(args),
             Command::Schema(args) => NativeCommand::Schema(args),
             Command::Convert(subcommand) => NativeCommand::Convert(subcommand),
+            Command::Kubernetes(subcommand) => NativeCommand::Kubernetes(subcommand),
             Command::Cert(subcommand) => NativeCommand::Cert(subcommand),
             Command::Cluster(ClusterArgs { output, command }) => {
                 match command.unwrap_or(ClusterCommand::Describe(output)) {
@@ -441,7 +447,8 @@ mod tests {
                 argument.get_short() == Some('o')
                     && argument.get_possible_values().iter().any(|value| value.matches("json", false))
             };
-            let has_no_result = command.has_subcommands() || ["broker", "completion"].contains(&command.get_name());
+            let has_no_result =
+                command.has_subcommands() || ["broker", "completion", "reconcile"].contains(&command.get_name());
             assert!(has_no_result || command.get_arguments().any(has_json), "{}", command.get_name());
         }
     }

@@ -35,6 +35,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     ("ottla backup delete", &["ottla backup delete 20260301T143000000Z-5f0c21aa --execute"]),
     ("ottla convert strimzi", &["ottla convert strimzi kafka.yaml node-pools.yaml > values.yaml"]),
+    ("ottla kubernetes reconcile", &["ottla kubernetes reconcile my-cluster -b kafka:9092 --issue-certificates"]),
+    ("ottla kubernetes node-label", &["ottla kubernetes node-label worker-1 topology.kubernetes.io/zone"]),
     ("ottla healthcheck", &["ottla healthcheck", "ottla healthcheck -b kafka:9092"]),
     ("ottla completion", &["ottla completion bash > ~/.local/share/bash-completion/completions/ottla"]),
     (

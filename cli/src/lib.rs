@@ -46,6 +46,7 @@ mod interface_listing;
 mod interrupts;
 mod json_key_check;
 mod kafka_tools;
+mod kubernetes;
 mod local_broker_config;
 mod perf;
 mod produce;
@@ -99,16 +100,15 @@ const CLIENT_ID: &str = "ottla-cli";
 
 /// Runs a native subcommand. Returns exit code 0 on success and 1 on failure.
 pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting: SettingCheck) -> ExitCode {
+    let resolve =
+        || connection_settings::resolve(tool.bootstrap.as_deref(), tool.config.as_deref(), tool.profile.as_deref());
     let (outcome, bootstrap) = match &tool.subcommand {
         NativeCommand::Log(LogCommand::Dump(args)) => (inspect_log::dump(args), String::new()),
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
         NativeCommand::Cert(subcommand) => (cert::run(subcommand, settings), String::new()),
         NativeCommand::Convert(subcommand) => (convert::run(subcommand, check_setting), String::new()),
-        subcommand => match connection_settings::resolve(
-            tool.bootstrap.as_deref(),
-            tool.config.as_deref(),
-            tool.profile.as_deref(),
-        ) {
+        NativeCommand::Kubernetes(subcommand) => (kubernetes::run(subcommand, &|| Ok(resolve()?.0)), String::new()),
+        subcommand => match resolve() {
             Ok((target, properties)) => {
                 let outcome = match subcommand {
                     NativeCommand::Schema(args) => schema::run(args, &properties, &target),
@@ -204,6 +204,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         | NativeCommand::Log(_)
         | NativeCommand::Cert(_)
         | NativeCommand::Convert(_)
+        | NativeCommand::Kubernetes(_)
         | NativeCommand::Recover(_) => Ok(()),
         NativeCommand::Schema(_) | NativeCommand::Snippet(_) | NativeCommand::Connector(_) => Ok(()),
     }

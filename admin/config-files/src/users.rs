@@ -48,6 +48,16 @@ pub struct DeclaredUser {
     pub quotas: Option<BTreeMap<&'static str, f64>>,
 }
 
+impl DeclaredUser {
+    /// The name in the user's principal. That of a client with a certificate is the certificate's whole subject.
+    pub fn user_name(&self) -> String {
+        match self.authentication {
+            DeclaredAuthentication::Certificate => format!("CN={}", self.name),
+            _ => self.name.clone(),
+        }
+    }
+}
+
 /// How a user authenticates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeclaredAuthentication {
@@ -122,9 +132,8 @@ pub fn read_users(sources: &[Source]) -> Vec<ParsedUser> {
     // Reject a user that is declared twice, because the second declaration would silently remove the ACLs of the first.
     let mut first_locations = BTreeMap::new();
     for found in &mut found {
-        let Ok(DeclaredUser { name, location, authentication, .. }) = found else { continue };
-        let principal =
-            if *authentication == DeclaredAuthentication::Certificate { format!("CN={name}") } else { name.clone() };
+        let Ok(user) = found else { continue };
+        let (principal, DeclaredUser { name, location, .. }) = (user.user_name(), user);
         match first_locations.get(&principal) {
             Some(first_locations) => {
                 *found = Err((location.clone(), format!("{name} is already declared at {first_locations}")))

@@ -320,6 +320,12 @@ fn no_acl_message(user: &str, operation: &str, resource: &str) -> String {
     format!("no ACL allows it; to add one, run `ottla acl allow {user} {operation} {resource}`")
 }
 
+/// Returns the principals of the super users, or `None` if the broker's settings cannot be read.
+pub(crate) async fn super_users(cluster: &Cluster) -> Result<Option<Vec<String>>, Failure> {
+    let settings = fetch_authorizer_settings(cluster).await?;
+    Ok(settings.is_known.then_some(settings.super_users))
+}
+
 async fn fetch_authorizer_settings(cluster: &Cluster) -> Result<AuthorizerSettings, Failure> {
     let Some((broker_id, _)) = nodes::connect_to_reachable_broker(cluster, "").await else {
         return Ok(AuthorizerSettings::default());

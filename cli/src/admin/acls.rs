@@ -186,7 +186,19 @@ fn to_wire(AclFilter { pattern, entry }: &AclFilter) -> DeleteAclsFilter {
 
 /// Returns the ACLs that match the filter, sorted.
 pub(crate) async fn describe(connection: &Connection, filter: &AclFilter) -> Result<Vec<AclBinding>, ClientError> {
-    let filter = to_wire(filter);
+    matching(connection, to_wire(filter)).await
+}
+
+/// Returns the ACLs that name exactly this principal, sorted.
+pub(crate) async fn of_principal(connection: &Connection, principal: &str) -> Result<Vec<AclBinding>, ClientError> {
+    matching(
+        connection,
+        DeleteAclsFilter { principal_filter: Some(principal.into()), ..to_wire(&AclFilter::default()) },
+    )
+    .await
+}
+
+async fn matching(connection: &Connection, filter: DeleteAclsFilter) -> Result<Vec<AclBinding>, ClientError> {
     let request = DescribeAclsRequest {
         resource_type_filter: filter.resource_type_filter,
         resource_name_filter: filter.resource_name_filter,

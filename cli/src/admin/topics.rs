@@ -67,15 +67,25 @@ pub(crate) async fn delete(
         topic_names: names.to_vec(),
         timeout_ms: TIMEOUT_MS,
     };
-    let first_error_code =
-        |response: &DeleteTopicsResponse| response.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
-    let response = cluster.admin(&request, first_error_code).await?;
+    let response = cluster.admin(&request, first_deletion_error).await?;
     let result = |topic: protocol::messages::delete_topics::DeletableTopicResult| {
         let name = topic.name.unwrap_or_default();
         let result = ClientError::check(format!("topic {name}"), topic.error_code, topic.error_message);
         (name, result)
     };
     Ok(response.responses.into_iter().map(result).collect())
+}
+
+/// Deletes the topic with this ID, whatever its name is.
+pub(crate) async fn delete_by_id(cluster: &Cluster, topic_id: Uuid) -> Result<(), ClientError> {
+    let topics = vec![DeleteTopicState { name: None, topic_id }];
+    let request = DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: TIMEOUT_MS };
+    let result = cluster.admin(&request, first_deletion_error).await?.responses.into_iter().next().unwrap_or_default();
+    ClientError::check(format!("topic {topic_id}"), result.error_code, result.error_message)
+}
+
+fn first_deletion_error(response: &DeleteTopicsResponse) -> ErrorCode {
+    response.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code)
 }
 
 /// Increases a topic's partition count to `count`. `replicas` assigns the new partitions to brokers. With

@@ -1,6 +1,6 @@
 //! `ottla topic`: create, list, describe and delete topics.
 
-mod apply;
+pub(crate) mod apply;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

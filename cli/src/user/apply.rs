@@ -3,29 +3,20 @@
 //! The `config-files` crate reads the files. Anything that a declaration omits is left unchanged. If it lists ACLs or
 //! quotas, they replace all of the user's existing ones. A failure for one user does not stop the others.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::Args;
-use client::{Cluster, Connection};
-use config_files::{DeclaredAcl, DeclaredAuthentication, DeclaredUser, SecretText};
+use client::Cluster;
+use config_files::{DeclaredAuthentication, DeclaredUser, SecretText};
 use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
 
-use super::credentials;
-use crate::admin::acls::{
-    self, AccessControlEntry, AclBinding, AclFilter, CLUSTER_NAME, Operation, Pattern, Permission, Resource,
-    ResourcePattern,
-};
-use crate::admin::quotas;
+use super::{access, credentials};
 use crate::admin::scram::ITERATIONS;
 use crate::declaration_files;
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::{Format, OutputArgs, print_as, print_text};
-
-/// The quota entity type of users.
-const USER_ENTITY_TYPE: &str = "user";
 
 #[derive(Debug, Args)]
 pub(crate) struct UserApplyArgs {
@@ -100,11 +91,7 @@ fn print_result(result: &ApplyResult, dry_run: bool) -> Outcome {
 }
 
 async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> ApplyResult {
-    // A client that authenticates by certificate has the certificate's full subject as its principal, so add `CN=`.
-    let name = match declared.authentication {
-        DeclaredAuthentication::Certificate => format!("CN={}", declared.name),
-        _ => declared.name.clone(),
-    };
+    let name = declared.user_name();
     let mut result = ApplyResult {
         user: format!("User:{name}"),
         source: declared.location.to_string(),
@@ -113,13 +100,13 @@ async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> App
         error: None,
     };
     let outcome = async {
-        let connection = cluster.any().await?;
         apply_credentials(cluster, declared, dry_run, &mut result).await?;
         if let Some(declared_acls) = &declared.acls {
-            apply_acls(&connection, declared_acls, dry_run, &mut result).await?;
+            access::set_acls(cluster, &name, &access::expand(declared_acls, &name)?, dry_run, &mut result.changes)
+                .await?;
         }
         if let Some(limits) = &declared.quotas {
-            apply_quotas(cluster, &name, limits, dry_run, &mut result).await?;
+            access::set_quotas(cluster, &name, limits, dry_run, &mut result.changes).await?;
         }
         Ok::<(), Failure>(())
     };
@@ -181,120 +168,4 @@ fn decode_password(secret: &str, password: &SecretText) -> Result<Secret, Failur
          base64"
         ))
     })
-}
-
-async fn apply_acls(
-    connection: &Connection,
-    declared: &[DeclaredAcl],
-    dry_run: bool,
-    result: &mut ApplyResult,
-) -> Outcome {
-    let mut desired = BTreeSet::new();
-    for acl in declared {
-        desired.extend(expand_rule(acl, &result.user)?);
-    }
-    let existing: BTreeSet<AclBinding> = acls::describe(connection, &AclFilter::default())
-        .await?
-        .into_iter()
-        .filter(|acl| acl.entry.principal == result.user)
-        .collect();
-    let new: Vec<AclBinding> = desired.difference(&existing).cloned().collect();
-    let old: Vec<AclBinding> = existing.difference(&desired).cloned().collect();
-    result.changes.extend(new.iter().map(|acl| format!("add ACL: {}", crate::acl::format_acl(acl))));
-    result.changes.extend(old.iter().map(|acl| format!("remove ACL: {}", crate::acl::format_acl(acl))));
-    if dry_run {
-        return Ok(());
-    }
-    if !new.is_empty() {
-        acls::create(connection, &new).await?;
-    }
-    if !old.is_empty() {
-        acls::delete(connection, &old.into_iter().map(AclBinding::into_filter).collect::<Vec<_>>()).await?;
-    }
-    Ok(())
-}
-
-/// Expands a declared rule into one ACL per operation.
-fn expand_rule(declared: &DeclaredAcl, principal: &str) -> Result<Vec<AclBinding>, Failure> {
-    let invalid = |reason: String| Failure::Input(format!("{}: {reason}", declared.location));
-    // The parser also accepts Strimzi's spelling, such as `transactionalId`.
-    let resource = Resource::parse(&declared.resource_type)
-        .ok_or_else(|| invalid(format!("unknown resource type {}", declared.resource_type)))?;
-    let name = if resource == Resource::CLUSTER { CLUSTER_NAME.into() } else { declared.name.clone() };
-    let pattern = if declared.is_prefix { Pattern::PREFIXED } else { Pattern::LITERAL };
-    let resource_pattern = ResourcePattern { resource_type: resource, name, pattern_type: pattern };
-    let to_acl = |text: &String| {
-        let is_valid =
-            |operation: &Operation| *operation == Operation::ALL || resource.operations().contains(operation);
-        let operation = Operation::parse(text).filter(is_valid);
-        let operation =
-            operation.ok_or_else(|| invalid(format!("operation {text} is not valid for resource type {resource}")))?;
-        let permission = if declared.denies { Permission::DENY } else { Permission::ALLOW };
-        let entry =
-            AccessControlEntry { principal: principal.into(), host: declared.host.clone(), operation, permission };
-        Ok(AclBinding { pattern: resource_pattern.clone(), entry })
-    };
-    declared.operations.iter().map(to_acl).collect()
-}
-
-async fn apply_quotas(
-    cluster: &Cluster,
-    name: &str,
-    desired: &BTreeMap<&'static str, f64>,
-    dry_run: bool,
-    result: &mut ApplyResult,
-) -> Outcome {
-    let existing = quotas::describe(cluster, &[(USER_ENTITY_TYPE, Some(name))]).await?.into_iter().next();
-    let existing = existing.map(|existing| existing.values).unwrap_or_default();
-    let new = desired.iter().filter(|(key, value)| existing.get(**key) != Some(*value));
-    let mut changes: Vec<(String, Option<f64>)> = new.map(|(key, value)| ((*key).to_owned(), Some(*value))).collect();
-    let old = existing.keys().filter(|key| !desired.contains_key(key.as_str()));
-    changes.extend(old.map(|key| (key.clone(), None)));
-    result.changes.extend(changes.iter().map(|(key, value)| match value {
-        Some(value) => format!("set quota {key}={value}"),
-        None => format!("remove quota {key}"),
-    }));
-    if dry_run || changes.is_empty() {
-        return Ok(());
-    }
-    Ok(quotas::alter(cluster, &[(USER_ENTITY_TYPE, name)], changes).await?)
-}
-
-#[cfg(test)]
-mod tests {
-    use config_files::{Source, read_users};
-
-    use super::*;
-
-    #[test]
-    fn strimzi_acl_rules_map_to_kafka_acls() {
-        let text = "\
-apiVersion: kafka.strimzi.io/v1
-kind: KafkaUser
-metadata: {name: a}
-spec:
-  authorization:
-    type: simple
-    acls:
-      - resource: {type: transactionalId, name: x, patternType: prefix}
-        operations: [Describe, Write]
-      - resource: {type: cluster}
-        operations: [IdempotentWrite]
-        type: deny
-      - resource: {type: group, name: g}
-        operations: [Write]
-";
-        let found = read_users(&[Source { name: "f".into(), text: text.into() }]);
-        let declared = found[0].as_ref().unwrap().acls.clone().unwrap();
-        let formatted = |index: usize| {
-            let bindings = expand_rule(&declared[index], "User:a").map_err(|failure| failure.to_string());
-            bindings.map(|bindings| bindings.iter().map(crate::acl::format_acl).collect::<Vec<_>>())
-        };
-        assert_eq!(
-            formatted(0).unwrap(),
-            ["allow a describe transactional-id:x*", "allow a write transactional-id:x*"]
-        );
-        assert_eq!(formatted(1).unwrap(), ["deny a idempotent-write cluster"]);
-        assert_eq!(formatted(2).unwrap_err(), "f:13: operation Write is not valid for resource type GROUP");
-    }
 }

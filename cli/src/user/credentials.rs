@@ -20,7 +20,7 @@ pub(super) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failur
 
 /// Describes one user's SCRAM credentials. A "not found" error is returned inside the result; any other error fails the
 /// call.
-pub(super) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
+pub(crate) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
     let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
     match found {
         Some((_, Err(error))) if !scram::is_not_found(&error) => Err(error.into()),
@@ -29,7 +29,7 @@ pub(super) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Optio
 }
 
 /// Sets the user's password for each mechanism.
-pub(super) async fn set(
+pub(crate) async fn set(
     cluster: &Cluster,
     name: &str,
     password: &Secret,
@@ -45,7 +45,7 @@ pub(super) async fn set(
     Ok(())
 }
 
-pub(super) fn generate_password() -> Result<Secret, Failure> {
+pub(crate) fn generate_password() -> Result<Secret, Failure> {
     let mut password = String::new();
     while password.len() < PASSWORD_LENGTH {
         let mut random = [0; PASSWORD_LENGTH];

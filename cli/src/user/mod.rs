@@ -1,7 +1,8 @@
 //! `ottla user`: manages SCRAM users. The cluster stores only SCRAM credentials, never passwords.
 
+pub(crate) mod access;
 mod apply;
-mod credentials;
+pub(crate) mod credentials;
 
 use std::path::PathBuf;
 

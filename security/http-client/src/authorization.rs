@@ -26,3 +26,8 @@ impl fmt::Debug for Authorization {
 pub fn basic_authorization(user_info: &str) -> Authorization {
     Authorization(format!("Basic {}", STANDARD.encode(user_info)))
 }
+
+/// Builds a Bearer header value.
+pub fn bearer_authorization(token: &str) -> Authorization {
+    Authorization(format!("Bearer {token}"))
+}

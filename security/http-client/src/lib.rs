@@ -16,7 +16,7 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
-pub use authorization::{Authorization, basic_authorization};
+pub use authorization::{Authorization, basic_authorization, bearer_authorization};
 pub use client::{HttpLimits, HttpRequest, HttpResponse, HttpTls, http_request, http_request_within};
 pub use error::HttpError;
 pub use http_url::{HttpUrl, percent_decoded, percent_encoded};

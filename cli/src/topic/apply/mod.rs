@@ -3,7 +3,7 @@
 //! The `config-files` crate reads the files and computes the changes, and `requests.rs` sends the requests. A failure for
 //! one topic does not stop the others.
 
-mod requests;
+pub(crate) mod requests;
 
 use std::path::PathBuf;
 
@@ -100,7 +100,7 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
 async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> ApplyResult {
     let (result, changes, error) = match requests::existing(cluster, topic).await {
         Err(error) => (ApplyStatus::Failed, Vec::new(), Some(Failure::from(error))),
-        Ok(existing) => match config_files::plan(topic, existing.as_ref()) {
+        Ok(existing) => match config_files::plan(topic, existing.as_ref().map(|(_, existing)| existing)) {
             Plan::Unchanged => (ApplyStatus::Unchanged, Vec::new(), None),
             Plan::Reject(reason) => (ApplyStatus::Failed, Vec::new(), Some(Failure::Input(reason))),
             Plan::Create => {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, PartitionMetadata, TopicMetadata, TopicPartition};
 use config_files::{Change, DeclaredTopic, ExistingTopic, PARTITIONS};
-use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
+use protocol::{ErrorCode, Uuid};
 
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::reassignments;
@@ -13,11 +13,11 @@ use crate::admin::topics::{self, BROKER_DEFAULT};
 use crate::error::Outcome;
 use crate::reassignment::replication_factor;
 
-/// Returns the topic's current state, or `None` if it does not exist.
-pub(super) async fn existing(
+/// Returns the topic's ID and current state, or `None` if it does not exist.
+pub(crate) async fn existing(
     cluster: &Cluster,
     declared: &DeclaredTopic,
-) -> Result<Option<ExistingTopic>, ClientError> {
+) -> Result<Option<(Uuid, ExistingTopic)>, ClientError> {
     let name = declared.name.as_str();
     let topic = match cluster.topic(name).await {
         Ok(topic) => topic,
@@ -26,7 +26,7 @@ pub(super) async fn existing(
     };
     let replicas = config_files::reported_factor(declared, replica_counts(cluster, &topic, declared).await?);
     let config = configs::topic_overrides(cluster, name).await?;
-    Ok(Some(ExistingTopic { partitions: topic.partition_count(), replicas, config }))
+    Ok(Some((topic.id, ExistingTopic { partitions: topic.partition_count(), replicas, config })))
 }
 
 /// Returns how many replicas each partition has once any reassignment has completed.
@@ -56,12 +56,12 @@ async fn replica_counts(
     Ok(partitions.iter().zip(&topic.partitions).map(count).collect())
 }
 
-/// Creates the topic. With `validate_only`, the broker only validates the request.
-pub(super) async fn create(
+/// Creates the topic, and returns its ID. With `validate_only`, the broker only validates the request.
+pub(crate) async fn create(
     cluster: &Cluster,
     declared: &DeclaredTopic,
     validate_only: bool,
-) -> Result<(), ClientError> {
+) -> Result<Uuid, ClientError> {
     let config =
         |(name, value): (&String, &String)| CreatableTopicConfig { name: name.clone(), value: Some(value.clone()) };
     let topic = CreatableTopic {
@@ -71,11 +71,11 @@ pub(super) async fn create(
         configs: declared.config.iter().map(config).collect(),
         ..Default::default()
     };
-    topics::create(cluster, topic, validate_only).await.map(|_| ())
+    topics::create(cluster, topic, validate_only).await.map(|created| created.topic_id)
 }
 
 /// Applies the changes. With `validate_only`, the broker only validates them.
-pub(super) async fn change(cluster: &Cluster, name: &str, changes: &[Change], validate_only: bool) -> Outcome {
+pub(crate) async fn change(cluster: &Cluster, name: &str, changes: &[Change], validate_only: bool) -> Outcome {
     let factor = changes.iter().find_map(Change::replication_factor);
     if let Some(factor) = factor {
         replication_factor::validate(cluster, name, factor).await?;
