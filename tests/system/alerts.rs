@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use client::{Acks, Cluster, Producer};
+use protocol::records::Codec;
 use test_support::broker_process::BrokerProcess;
+use test_support::topics::{create_topic, record};
 
 use crate::metric_coverage::expand_braces;
 use crate::metrics::{Samples, generate_activity, scrape};
@@ -48,6 +51,27 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     assert!(wanted.len() >= 25, "{wanted:?}");
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "the dashboard uses missing metrics {missing:?}");
+}
+
+#[tokio::test]
+async fn keda_queries_select_the_lag_of_their_groups() {
+    let broker = BrokerProcess::start(&[]);
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    for (topic, group) in [("orders", "billing"), ("jobs", "workers --share")] {
+        create_topic(&cluster, topic, 1, &[]).await;
+        producer.send(topic, 0, &[record("a"), record("b"), record("c")]).await.unwrap();
+        crate::share_groups::run(&broker, &format!("group reset {group} --topic {topic} --to earliest")).unwrap();
+    }
+    let (samples, objects) = (scrape(&broker), read_alerts_file("../keda/scaledobjects.yaml"));
+    let queries: Vec<&str> = objects.lines().filter_map(|line| line.trim().strip_prefix("query: ")).collect();
+    assert_eq!(queries.len(), 2);
+    for query in queries {
+        // Prometheus adds the namespace.
+        let selector = query.rsplit('(').next().unwrap().split('}').next().unwrap().replace("namespace=\"kafka\",", "");
+        let selected = samples.0.iter().filter(|(sample, _)| sample.starts_with(&selector));
+        assert_eq!(selected.map(|(_, lag)| *lag).collect::<Vec<_>>(), [3.0], "{selector}");
+    }
 }
 
 /// Checks the metric names that users' existing alert rules and dashboards rely on.
