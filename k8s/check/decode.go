@@ -69,9 +69,11 @@ type (
 
 // customKinds has a constructor for each kind that is not registered in the scheme.
 var customKinds = map[string]func() any{
-	"dapr.io/v1alpha1 Component":                    func() any { return new(daprComponent) },
-	"dapr.io/v2alpha1 Subscription":                 func() any { return new(daprSubscription) },
-	"kustomize.config.k8s.io/v1beta1 Kustomization": func() any { return new(types.Kustomization) },
+	// tests/clients/kubernetes gives the CRDs to an API server.
+	"apiextensions.k8s.io/v1 CustomResourceDefinition": func() any { return new(map[string]any) },
+	"dapr.io/v1alpha1 Component":                       func() any { return new(daprComponent) },
+	"dapr.io/v2alpha1 Subscription":                    func() any { return new(daprSubscription) },
+	"kustomize.config.k8s.io/v1beta1 Kustomization":    func() any { return new(types.Kustomization) },
 }
 
 // decode returns the objects of a YAML stream, and a problem for each with an unknown, duplicate or mistyped field.

@@ -56,14 +56,15 @@ func (c *checker) checkRestricted(workload workload, container core.Container) {
 		return
 	}
 	isTrue := func(flag *bool) bool { return flag != nil && *flag }
+	isFalse := func(flag *bool) bool { return flag != nil && !*flag }
 	rules := map[string]bool{
 		"runAsNonRoot":                       isTrue(pod.RunAsNonRoot) || isTrue(containerContext.RunAsNonRoot),
 		"seccompProfile RuntimeDefault":      pod.SeccompProfile != nil && pod.SeccompProfile.Type == core.SeccompProfileTypeRuntimeDefault,
 		"readOnlyRootFilesystem":             isTrue(containerContext.ReadOnlyRootFilesystem),
-		"no allowPrivilegeEscalation":        containerContext.AllowPrivilegeEscalation != nil && !*containerContext.AllowPrivilegeEscalation,
+		"no allowPrivilegeEscalation":        isFalse(containerContext.AllowPrivilegeEscalation),
 		"capabilities.drop ALL":              containerContext.Capabilities != nil && slices.Contains(containerContext.Capabilities.Drop, "ALL") && containerContext.Capabilities.Add == nil,
-		"enableServiceLinks false":           workload.spec.EnableServiceLinks != nil && !*workload.spec.EnableServiceLinks,
-		"automountServiceAccountToken false": workload.spec.AutomountServiceAccountToken != nil && !*workload.spec.AutomountServiceAccountToken,
+		"enableServiceLinks false":           isFalse(workload.spec.EnableServiceLinks),
+		"automountServiceAccountToken false": container.Name == "reconciler" || isFalse(workload.spec.AutomountServiceAccountToken),
 		"a memory limit":                     !container.Resources.Limits.Memory().IsZero(),
 	}
 	for rule, holds := range rules {

@@ -20,7 +20,7 @@ const chartDirectory = "../chart/ottla"
 // two enable nearly everything, so most values match early.
 var bases = []string{
 	"every-value", "secured", "default", "minikube-node-port", "load-balancer", "existing", "three-outside", "three-secured",
-	"three-sasl", "connect", "pools", "restore",
+	"three-sasl", "connect", "pools", "restore", "strimzi",
 }
 
 // generatedSecrets matches certificates, cluster secrets and passwords, which differ on every rendering.
@@ -104,6 +104,8 @@ func basesFor(path string) []string {
 	}
 	if group, _, _ := strings.Cut(path, "."); group == "bucket" || group == "backup" || group == "restore" {
 		return []string{"restore"}
+	} else if group == "reconciler" || group == "rack" {
+		return []string{"strimzi"}
 	}
 	return bases
 }

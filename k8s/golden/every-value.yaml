@@ -540,7 +540,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: events-kafka-provisioning-36d4ab79
+  name: events-kafka-provisioning-00972571
   namespace: events
   labels:
     app.kubernetes.io/name: events
@@ -558,13 +558,15 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: events
-        app.kubernetes.io/instance: kafka
         app.kubernetes.io/component: provisioning
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: events
         events-kafka-client: "true"
+        sidecar.istio.io/inject: "false"
         team: data
       annotations:
         a: b
+        linkerd.io/inject: disabled
     spec:
       restartPolicy: OnFailure
       enableServiceLinks: false
@@ -912,18 +914,20 @@ metadata:
   name: events-kafka-test
   namespace: events
   labels:
-    app.kubernetes.io/name: events
-    app.kubernetes.io/instance: kafka
-    app.kubernetes.io/version: "0.1.0"
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ottla-0.1.0
-    team: data
     app.kubernetes.io/component: test
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: events
+    app.kubernetes.io/version: 0.1.0
     events-kafka-client: "true"
+    helm.sh/chart: ottla-0.1.0
+    sidecar.istio.io/inject: "false"
+    team: data
   annotations:
     example.org/owner: data
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
+    linkerd.io/inject: disabled
 spec:
   restartPolicy: Never
   enableServiceLinks: false

@@ -444,16 +444,18 @@ metadata:
   name: todo-kafka-kafka-test
   namespace: kafka
   labels:
-    app.kubernetes.io/name: kafka
-    app.kubernetes.io/instance: todo-kafka
-    app.kubernetes.io/version: "0.1.0"
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ottla-0.1.0
     app.kubernetes.io/component: test
+    app.kubernetes.io/instance: todo-kafka
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: ottla-0.1.0
+    sidecar.istio.io/inject: "false"
     todo-kafka-kafka-client: "true"
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
+    linkerd.io/inject: disabled
 spec:
   restartPolicy: Never
   enableServiceLinks: false

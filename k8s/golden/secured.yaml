@@ -546,16 +546,18 @@ metadata:
   name: kafka-test
   namespace: kafka
   labels:
-    app.kubernetes.io/name: kafka
-    app.kubernetes.io/instance: kafka
-    app.kubernetes.io/version: "0.1.0"
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ottla-0.1.0
     app.kubernetes.io/component: test
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: ottla-0.1.0
     kafka-client: "true"
+    sidecar.istio.io/inject: "false"
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
+    linkerd.io/inject: disabled
 spec:
   restartPolicy: Never
   enableServiceLinks: false
@@ -642,10 +644,13 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: kafka
-        app.kubernetes.io/instance: kafka
         app.kubernetes.io/component: provisioning
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
         kafka-client: "true"
+        sidecar.istio.io/inject: "false"
+      annotations:
+        linkerd.io/inject: disabled
     spec:
       restartPolicy: OnFailure
       enableServiceLinks: false

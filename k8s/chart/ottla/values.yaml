@@ -81,6 +81,16 @@ scaleDown:
   lowerReplicationFactor: false
   podLabels: {}
   podAnnotations: {}
+# The pod of helm test. Like the chart's Jobs, it opts out of Istio's and Linkerd's sidecars unless these say otherwise.
+test:
+  podLabels: {}
+  podAnnotations: {}
+# Sets each broker's broker.rack from a label of its node, so that a partition's replicas are in different zones.
+rack:
+  enabled: false
+  topologyKey: topology.kubernetes.io/zone
+  # Create the ClusterRole that lets the service account get nodes.
+  createRole: true
 
 # -- Listeners ---------------------------------------------------------------------------------------------------------
 listeners:
@@ -100,6 +110,9 @@ listeners:
   # defaults to the protocol of client.
   #   client: { protocol: SASL_SSL }
   #   controller: { protocol: SASL_SSL }
+  # More listeners inside Kubernetes. servicePort is the port of the bootstrap Services, and defaults to containerPort.
+  #   [{ name: tls, containerPort: 9095, servicePort: 9093, protocol: SSL, sslClientAuth: none }]
+  extraListeners: []
 # Health checks, metrics and the console. Run `kubectl port-forward pod/<name>-0 8080` and open http://localhost:8080.
 http:
   containerPort: 8080
@@ -328,6 +341,28 @@ provisioning:
   resources:
     requests: { cpu: 50m, memory: 32Mi }
     limits: { memory: 64Mi }
+# A Deployment that applies Strimzi's KafkaTopic and KafkaUser resources. See docs/kubernetes.md.
+reconciler:
+  enabled: false
+  # The value of the label strimzi.io/cluster on the resources. Defaults to the release name.
+  cluster: ""
+  # The namespace of the resources and of the users' Secrets. Defaults to the release's.
+  watchedNamespace: ""
+  # If true, deleting a KafkaTopic, its namespace or its CRD deletes the topic and its records.
+  deleteTopics: false
+  # Install the CRDs if they are absent; they are never removed. This needs rights on the whole cluster.
+  installCrds: true
+  # The super users that a KafkaUser may name, such as [admin, CN=admin].
+  allowedSuperUsers: []
+  # How often changes made by hand are reverted, and the Secrets of passwords are read again.
+  intervalSeconds: 120
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  resources:
+    requests: { cpu: 10m, memory: 16Mi }
+    limits: { memory: 32Mi }
 
 # -- Kafka Connect -----------------------------------------------------------------------------------------------------
 # Kafka Connect workers, with their REST API at <name>-connect:8083. The console lists their connectors.

@@ -14,7 +14,7 @@ PORT = 6443
 TOKEN = "test"
 # Well below the time after which the API server closes an idle connection.
 IDLE_TIMEOUT_S = 10
-CONTROLLERS = "statefulset,job,endpointslice,garbagecollector,serviceaccount"
+CONTROLLERS = "statefulset,deployment,replicaset,root-ca-cert-publisher,job,endpointslice,garbagecollector,serviceaccount"
 
 
 class ApiError(Exception):
@@ -45,7 +45,8 @@ class ControlPlane:
         self.kubeconfig.chmod(0o600)
         (state / "tokens").write_text(f"{TOKEN},test,1,system:masters\n")
         subprocess.run(
-            "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt",
+            f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1,IP:{NODE_IP}"
+            " -keyout tls.key -out tls.crt",
             shell=True, cwd=state, check=True, capture_output=True)
         self.per_thread = threading.local()
         self.tls = ssl.create_default_context(cafile=state / "tls.crt")
@@ -56,7 +57,7 @@ class ControlPlane:
 
         start("etcd --data-dir etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379"
               " --listen-peer-urls http://127.0.0.1:2380")
-        start(f"kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --secure-port {PORT}"
+        start(f"kube-apiserver --etcd-servers http://127.0.0.1:2379 --secure-port {PORT} --authorization-mode RBAC"
               f" --advertise-address {NODE_IP} --tls-cert-file tls.crt --tls-private-key-file tls.key --token-auth-file tokens"
               " --service-account-issuer test --service-account-key-file tls.key --service-account-signing-key-file tls.key"
               " --service-cluster-ip-range 10.78.0.0/16 --enable-priority-and-fairness=false"
@@ -64,7 +65,7 @@ class ControlPlane:
               " --disable-admission-plugins StorageObjectInUseProtection")
         wait_for("the API server", self.is_ready)
         start(f"kube-controller-manager --kubeconfig kubeconfig --controllers {CONTROLLERS} --leader-elect=false --secure-port 0"
-              " --kube-api-qps 200 --kube-api-burst 200")
+              " --root-ca-file tls.crt --kube-api-qps 200 --kube-api-burst 200")
 
     def is_ready(self):
         try:
@@ -145,6 +146,7 @@ def path_of(manifest):
         return match[1] if match else default
 
     version, kind = field(r"^apiVersion: (\S+)"), field(r"^kind: (\S+)").lower()
-    name, namespace = field(r"^  name: '?([\w.-]+)"), field(r"^  namespace: (\S+)", "default")
+    name, namespace = field(r"^  name: ['\"]?([\w.-]+)"), field(r"^  namespace: (\S+)", "default")
     plural = kind[:-1] + "ies" if kind.endswith("y") else kind + "s"
-    return f"/{'apis' if '/' in version else 'api'}/{version}/namespaces/{namespace}/{plural}/{name}"
+    scope = "" if kind.startswith("cluster") or kind == "customresourcedefinition" else f"/namespaces/{namespace}"
+    return f"/{'apis' if '/' in version else 'api'}/{version}{scope}/{plural}/{name}"

@@ -1,4 +1,4 @@
-"""Stands in for the scheduler and the kubelet: runs each pod's first container as a process, and reports its status.
+"""Stands in for the scheduler and the kubelet: runs each pod's init containers and first container as processes.
 
 Every image is the broker's binary with busybox; the tag `previous` selects $OTTLA_PREVIOUS_BIN, if it is set. Resource limits,
 security contexts and NetworkPolicies are not enforced.
@@ -16,7 +16,7 @@ import time
 import traceback
 from pathlib import Path
 
-from control_plane import NODE_IP, ApiError
+from control_plane import NODE_IP, PORT, ApiError
 
 HOST_DIRECTORIES = [path for path in ("/dev", "/proc", "/lib", "/lib64", "/usr/lib") if os.path.exists(path)]
 POLL_INTERVAL_S = 0.25
@@ -47,7 +47,7 @@ class Kubelet:
         self.unschedulable = set()
         self.numbers = itertools.count()
         self.started = set()
-        api.request("POST", "/api/v1/nodes", {"metadata": {"name": "node"}})
+        api.request("POST", "/api/v1/nodes", {"metadata": {"name": "node", "labels": {"topology.kubernetes.io/zone": "east"}}})
         self.objects = api.mirror("/api/v1/pods", self.start)
 
     def start(self, item):
@@ -70,6 +70,7 @@ class Pod:
         self.log = open(kubelet.logs / f"{self.namespace}.{self.name}.log", "a", buffering=1)
         self.process, self.env, self.is_abandoned = None, {}, False
         self.is_ready, self.ready_until = False, 0
+        self.init_containers = list(self.spec.get("initContainers", []))
 
     def note(self, text):
         print(f"{time.strftime('%FT%T', time.gmtime())} kubelet: {text}", file=self.log)
@@ -117,21 +118,26 @@ class Pod:
             time.sleep(POLL_INTERVAL_S)
 
     def try_start(self):
+        container = (self.init_containers or [self.container])[0]
         try:
-            self.env, mounts = self.environment(), self.mounts()
+            self.env, mounts = self.environment(container), self.mounts(container)
         except MissingObject as missing:
             self.note(f"waiting for {missing}")
             return
         (self.root / "etc").mkdir(parents=True, exist_ok=True)
         (self.root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{self.ip} {self.name}\n")
         (self.root / "etc/resolv.conf").write_text(f"nameserver {NODE_IP}\nsearch {self.namespace}.svc.cluster.local\n")
-        command = [self.expand(word, self.env) for word in self.container["command"] + self.container.get("args", [])]
-        self.note(f"starting at {self.ip}")
-        self.process = subprocess.Popen(
+        command = [self.expand(word, self.env) for word in container["command"] + container.get("args", [])]
+        self.note(f"starting {container['name']} at {self.ip}")
+        process = subprocess.Popen(
             ["unshare", "--net", "--mount", "--uts", Path(__file__).with_name("start-pod"), self.root, self.name, str(self.number),
              *itertools.chain(*mounts), "--", *self.inside(command)],
             stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        self.report("Running", False)
+        if not self.init_containers:
+            self.process = process
+            self.report("Running", False)
+        elif process.wait() == 0:
+            self.init_containers.pop(0)
 
     def terminate(self):
         if self.process is None or self.process.poll() is not None:
@@ -196,10 +202,10 @@ class Pod:
         decode = base64.b64decode if kind == "secrets" else str.encode
         return {key: decode(value) for key, value in (item or {}).get("data", {}).items()}
 
-    def environment(self):
-        fields = {"metadata.name": self.name, "status.hostIP": NODE_IP, "status.podIP": self.ip}
-        variables = {}
-        for variable in self.container.get("env", []):
+    def environment(self, container):
+        fields = {"metadata.name": self.name, "spec.nodeName": "node", "status.hostIP": NODE_IP, "status.podIP": self.ip}
+        variables = {"KUBERNETES_SERVICE_HOST": NODE_IP, "KUBERNETES_SERVICE_PORT": str(PORT)}
+        for variable in container.get("env", []):
             name, source = variable["name"], variable.get("valueFrom", {})
             if "fieldRef" in source:
                 variables[name] = fields[source["fieldRef"]["fieldPath"]]
@@ -213,10 +219,11 @@ class Pod:
                 variables[name] = self.expand(variable.get("value", ""), variables)
         return variables
 
-    def mounts(self):
+    def mounts(self, container):
+        """Also brings the files of the volumes up to date."""
         directories = {volume["name"]: self.directory_of(volume) for volume in self.spec.get("volumes", [])}
-        volumes = [(directories[mount["name"]], mount["mountPath"]) for mount in self.container.get("volumeMounts", [])]
-        programs = self.kubelet.previous_programs if self.container["image"].endswith(":previous") else self.kubelet.programs
+        volumes = [(directories[mount["name"]], mount["mountPath"]) for mount in container.get("volumeMounts", [])]
+        programs = self.kubelet.previous_programs if container["image"].endswith(":previous") else self.kubelet.programs
         return [(path, path) for path in HOST_DIRECTORIES] + [(programs, "/bin"), (self.kubelet.programs, "/current")] + volumes
 
     def directory_of(self, volume):
@@ -227,7 +234,20 @@ class Pod:
             files = self.data_of("configmaps", source["name"], source.get("optional"))
         elif source := volume.get("secret"):
             files = self.data_of("secrets", source["secretName"], source.get("optional"))
+        for source in volume.get("projected", {}).get("sources", []):
+            files |= self.projected_files(source)
         directory.mkdir(parents=True, exist_ok=True)
         for name, content in files.items():
-            (directory / name).write_bytes(content)
+            (directory / ".new").write_bytes(content)
+            (directory / ".new").rename(directory / name)
         return directory
+
+    def projected_files(self, source):
+        ((kind, settings),) = source.items()
+        if kind == "downwardAPI":
+            return {"namespace": self.namespace.encode()}
+        if kind == "serviceAccountToken":
+            path = f"/api/v1/namespaces/{self.namespace}/serviceaccounts/{self.spec['serviceAccountName']}/token"
+            return {settings["path"]: self.api.request("POST", path, {"spec": {}})["status"]["token"].encode()}
+        data = self.data_of(f"{kind.lower()}s", settings["name"], settings.get("optional"))
+        return {item["path"]: data[item["key"]] for item in settings["items"]} if data and "items" in settings else data

@@ -93,7 +93,7 @@ class Release:
     def try_ottla(self, *args, text=""):
         pod = self.kubelet.pods[self.namespace, self.client_pod]
         assert pod.execute(["tee", "/tmp/client.properties"], self.client_settings).returncode == 0
-        return pod.execute(["/current/ottla", *args, "-b", "kafka:9092", "--command-config", "/tmp/client.properties"], text)
+        return pod.execute(["/current/ottla", *args, "--bootstrap-server", "kafka:9092", "--command-config", "/tmp/client.properties"], text)
 
     def ottla(self, *args, text=""):
         result = self.try_ottla(*args, text=text)

@@ -5,6 +5,7 @@ import shutil
 import unittest
 
 from control_plane import manifests_in, wait_for
+from reconciler import resources
 from release import CHART, K8S
 
 SASL_CLIENT = "sasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password=admin-password\n"
@@ -123,4 +124,4 @@ def restore(release, _):
     release.ottla("backup", "verify")
 
 
-SCENARIOS = [resize, released_three, released_single, offline_pools, restore, repair, golden]
+SCENARIOS = [resize, released_three, released_single, offline_pools, restore, repair, resources, golden]

@@ -19,3 +19,20 @@ kafkaConnect:
   resources:
     requests: { cpu: 250m, memory: 1Gi }
     limits: { memory: 1Gi }
+rack: { enabled: false, topologyKey: topology.kubernetes.io/zone, createRole: true }
+test: { podLabels: {}, podAnnotations: {} }
+reconciler:
+  enabled: false
+  cluster: ""
+  watchedNamespace: ""
+  deleteTopics: false
+  installCrds: true
+  allowedSuperUsers: []
+  intervalSeconds: 120
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  resources:
+    requests: { cpu: 10m, memory: 16Mi }
+    limits: { memory: 32Mi }

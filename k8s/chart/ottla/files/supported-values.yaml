@@ -24,6 +24,8 @@ replicaCount: number
 controller: { controllerOnly: flag }
 broker: { replicaCount: number, minId: number }
 scaleDown: { enabled: flag, lowerReplicationFactor: flag, podLabels: map, podAnnotations: map }
+test: { podLabels: map, podAnnotations: map }
+rack: { enabled: flag, topologyKey: string, createRole: flag }
 clusterId: string
 clusterSecret: { enabled: flag, existingSecret: string }
 bucket: { url: string, existingSecret: string, encryptionSecret: string }
@@ -47,6 +49,7 @@ listeners:
   external: { containerPort: number, protocol: string, sslClientAuth: string }
   controller: { containerPort: number, protocol: string }
   local: { enabled: flag, containerPort: number }
+  extraListeners: list
 http: { containerPort: number }
 registry: { containerPort: number }
 sasl:
@@ -172,6 +175,19 @@ provisioning:
   replicationFactor: number
   topics: list
   useHelmHooks: flag
+  podLabels: map
+  podAnnotations: map
+  nodeSelector: map
+  tolerations: list
+  resources: map
+reconciler:
+  enabled: flag
+  cluster: string
+  watchedNamespace: string
+  deleteTopics: flag
+  installCrds: flag
+  allowedSuperUsers: list
+  intervalSeconds: number
   podLabels: map
   podAnnotations: map
   nodeSelector: map

@@ -74,7 +74,7 @@ tls.zookeeper:
 kafkaSecurity:
   remedy: "set listeners.client.protocol, sasl and tls instead"
 rbac:
-  note: "rbac: the broker does not use the Kubernetes API and needs no permissions"
+  note: "rbac: the broker does not use the Kubernetes API; rack and reconciler create their own roles"
 passwordSecret:
   remedy: "set sasl.existingSecret instead"
 
@@ -110,7 +110,7 @@ controllerOnly:
 minId:
   remedy: "node IDs start at 1; remove this value, or for a single broker set config.node\\.id"
 brokerRackAssignment:
-  remedy: "automatic rack assignment is not supported; remove this value, or for a single broker set config.broker\\.rack"
+  remedy: "set rack.enabled=true instead, which reads the zone from the node's label"
 broker.pdb:
   remedy: "one PodDisruptionBudget covers both pools; set pdb at the top level instead"
 volumePermissions:
@@ -144,8 +144,6 @@ listeners.controller.sslClientAuth:
   note: "listeners.controller.sslClientAuth: brokers authenticate each other with the controller password"
 listeners.interbroker:
   note: "listeners.interbroker: inter-broker traffic uses the client listener"
-listeners.extraListeners:
-  remedy: "define the listeners in your own server.properties and set existingConfigmap instead"
 listeners.overrideListeners:
   remedy: "define the listeners in your own server.properties and set existingConfigmap instead"
 listeners.advertisedListeners:

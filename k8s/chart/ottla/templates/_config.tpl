@@ -26,6 +26,10 @@
 {{- range $name := list "client" "external" "local" }}
 {{- $protocols = append $protocols (printf "%s:%s" (upper $name) (include "ottla.protocol" (dict "root" $ "name" $name))) }}
 {{- end }}
+{{- range ternary (include "ottla.extraListeners" . | fromJsonArray) list .pool.hasBrokers }}
+{{- $listeners = append $listeners (printf "%s://:%s" .name .containerPort) }}
+{{- $protocols = append $protocols (printf "%s:%s" .name .protocol) }}
+{{- end }}
 {{- $controllerProtocol := include "ottla.protocol" (dict "root" . "name" "controller") }}
 {{- if or (ne $controllerProtocol "PLAINTEXT") .pool.roles }}
 {{- $protocols = append $protocols (printf "CONTROLLER:%s" $controllerProtocol) }}
@@ -80,7 +84,9 @@ ottla.cluster.id={{ . }}
 {{- define "ottla.advertisedListeners" -}}
 {{- $isMultiNode := include "ottla.isMultiNode" . -}}
 {{- $pod := ternary "$(POD_NAME)" (printf "%s-0" (include "ottla.fullname" .)) (ne $isMultiNode "") -}}
-CLIENT://{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}:{{ int .Values.listeners.client.containerPort }}
+{{- $host := include "ottla.podHost" (dict "root" . "pod" $pod) -}}
+CLIENT://{{ $host }}:{{ int .Values.listeners.client.containerPort }}
+{{- range include "ottla.extraListeners" . | fromJsonArray }},{{ .name }}://{{ $host }}:{{ .containerPort }}{{ end }}
 {{- if and .Values.externalAccess.enabled (not $isMultiNode) -}}
 ,EXTERNAL://{{ include "ottla.externalAddress" (dict "root" . "ordinal" 0) }}
 {{- end -}}

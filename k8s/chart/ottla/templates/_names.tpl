@@ -66,6 +66,18 @@ metadata:
   {{- end }}
 {{- end }}
 
+{{/*
+The labels and annotations of a pod that must complete, which a service mesh's sidecar would prevent. Takes a dict: root, labels,
+and values, whose podLabels and podAnnotations can let the sidecar in.
+*/}}
+{{- define "ottla.meshlessMetadata" -}}
+{{- $client := dict (printf "%s-client" (include "ottla.fullname" .root)) "true" -}}
+labels:
+  {{- merge $client .labels (include "ottla.selector" .root | fromYaml) (.values.podLabels | default dict) .root.Values.commonLabels (dict "sidecar.istio.io/inject" "false") | toYaml | nindent 2 }}
+annotations:
+  {{- merge dict (.values.podAnnotations | default dict) (.annotations | default dict) (dict "linkerd.io/inject" "disabled") | toYaml | nindent 2 }}
+{{- end }}
+
 {{- define "ottla.image" -}}
 {{- $registry := default .Values.image.registry .Values.global.imageRegistry -}}
 {{- with $registry }}{{ . }}/{{ end -}}

@@ -52,7 +52,7 @@ command:
 args:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) .Values.bucket.encryptionSecret }}
+{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) .Values.bucket.encryptionSecret (include "ottla.hasRack" .) }}
 env:
   {{- if include "ottla.hasControllerPort" . }}
   {{- include "ottla.memberEnv" . | nindent 2 }}
@@ -74,6 +74,9 @@ env:
   {{- /* A variable, so that `ottla backup` finds the keys too. */}}
   - { name: OTTLA_BUCKET_ENCRYPTION_KEY_FILE, value: /etc/ottla-backup/keys }
   {{- end }}
+  {{- if include "ottla.hasRack" . }}
+  - { name: KAFKA_CFG_BROKER_RACK_FILE, value: /etc/ottla-rack/name }
+  {{- end }}
   {{- with .Values.extraEnvVars }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
@@ -93,6 +96,9 @@ envFrom:
 ports:
   {{- if .pool.hasBrokers }}
   - { name: tcp-client, containerPort: {{ int .Values.listeners.client.containerPort }} }
+  {{- range include "ottla.extraListeners" . | fromJsonArray }}
+  - { name: tcp-{{ .containerPort }}, containerPort: {{ .containerPort }} }
+  {{- end }}
   {{- end }}
   {{- if include "ottla.hasControllerPort" . }}
   - { name: tcp-controller, containerPort: {{ include "ottla.controllerPort" . }} }
@@ -126,6 +132,12 @@ volumeMounts:
   {{- end }}
   {{- if .Values.bucket.encryptionSecret }}
   - { name: backup-keys, mountPath: /etc/ottla-backup, readOnly: true }
+  {{- end }}
+  {{- if include "ottla.clientsCaListeners" . | fromJsonArray }}
+  - { name: trust, mountPath: /etc/ottla-trust, readOnly: true }
+  {{- end }}
+  {{- if include "ottla.hasRack" . }}
+  - { name: rack, mountPath: /etc/ottla-rack, readOnly: true }
   {{- end }}
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}

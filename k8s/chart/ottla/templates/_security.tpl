@@ -17,10 +17,9 @@ PLAINTEXT
 {{- end -}}
 {{- end }}
 
-{{/* The protocols of the client, controller and, if enabled, external listeners, separated by spaces. */}}
+{{/* The protocols of all listeners but the one for port forwarding, separated by spaces. */}}
 {{- define "ottla.protocols" -}}
-{{ include "ottla.protocol" (dict "root" . "name" "client") }}
-{{- if .Values.externalAccess.enabled }} {{ include "ottla.protocol" (dict "root" . "name" "external") }}{{ end }} {{ include "ottla.protocol" (dict "root" . "name" "controller") }}
+{{ range include "ottla.clientListeners" . | fromJsonArray }}{{ .protocol }} {{ end }}{{ include "ottla.protocol" (dict "root" . "name" "controller") }}
 {{- end }}
 
 {{/* The ottla.has* helpers are non-empty if the condition holds. */}}
@@ -71,13 +70,13 @@ controller.listener.names=CONTROLLER
 ssl.endpoint.identification.algorithm={{ .Values.tls.endpointIdentificationAlgorithm }}
 {{- end }}
 {{- end }}
-{{- range $name := list "client" "external" }}
-{{- $protocol := include "ottla.protocol" (dict "root" $ "name" $name) }}
-{{- $listenerAuth := dig $name "sslClientAuth" "" $.Values.listeners }}
-{{- $auth := ternary (default $.Values.tls.sslClientAuth $listenerAuth) $listenerAuth (eq $protocol "SSL") }}
-{{- if and $auth $.pool.hasBrokers (regexMatch "SSL" $protocol) (or (eq $name "client") $.Values.externalAccess.enabled) }}
-listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
+{{- range $listener := ternary (include "ottla.clientListeners" . | fromJsonArray) list .pool.hasBrokers }}
+{{- with include "ottla.clientAuth" (dict "root" $ "listener" $listener) }}
+listener.name.{{ lower $listener.name }}.ssl.client.auth={{ . }}
 {{- end }}
+{{- end }}
+{{- range include "ottla.clientsCaListeners" . | fromJsonArray }}
+listener.name.{{ . }}.ssl.truststore.location=/etc/ottla-trust
 {{- end }}
 {{- end }}
 

@@ -131,11 +131,11 @@ on
 {{- $pools := $values.layout.pools -}}
 {{- $problems = concat $problems (include "ottla.problems.cluster" .root | fromJsonArray) (include "ottla.problems.scaling" (first $pools) | fromJsonArray) -}}
 {{- range $pool := $pools -}}
-  {{- range $part := list "pool" "rollout" "external" "bucket" "restore" -}}
+  {{- range $part := list "pool" "rollout" "external" "bucket" "restore" "rack" -}}
     {{- $problems = concat $problems (include (printf "ottla.problems.%s" $part) $pool | fromJsonArray) -}}
   {{- end -}}
 {{- end -}}
-{{- range $part := list "security" "provisioning" "connect" -}}
+{{- range $part := list "extraListeners" "security" "provisioning" "reconciler" "connect" -}}
   {{- $problems = concat $problems (include (printf "ottla.problems.%s" $part) $context.root | fromJsonArray) -}}
 {{- end -}}
 {{- if and (not $values.layout.poolBrokers) (include "ottla.isEnabled" (dict "value" $values.broker "allowed" list)) -}}

@@ -11,6 +11,9 @@ spec:
   ingress:
     - ports:
         - port: tcp-client
+        {{- range include "ottla.extraListeners" . | fromJsonArray }}
+        - port: tcp-{{ .containerPort }}
+        {{- end }}
         - port: registry
       {{- if not .Values.networkPolicy.allowExternal }}
       from:

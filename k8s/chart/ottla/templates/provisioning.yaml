@@ -4,6 +4,7 @@
 {{- $provisioning := .Values.provisioning -}}
 {{- $topics := include "ottla.topics" . -}}
 {{- $bootstrap := printf "%s:%d" $name (int .Values.service.ports.client) -}}
+{{- $podMetadata := include "ottla.meshlessMetadata" (dict "root" . "labels" (dict "app.kubernetes.io/component" "provisioning") "values" $provisioning) -}}
 apiVersion: v1
 kind: ConfigMap
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning" $name) "component" "provisioning") }}
@@ -19,7 +20,7 @@ kind: Job
   "annotations" (dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) }}
 {{- else }}
 {{- /* Jobs are immutable, so the name includes a hash of what changes most often. */}}
-{{- $hash := list $topics .Values.layout.brokers (include "ottla.image" .) (include "ottla.clientSetup" .) | toJson | sha256sum }}
+{{- $hash := list $topics .Values.layout.brokers (include "ottla.image" .) (include "ottla.clientSetup" .) $podMetadata | toJson | sha256sum }}
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning-%s" $name (trunc 8 $hash)) "component" "provisioning") }}
 {{- end }}
 spec:
@@ -27,17 +28,7 @@ spec:
   activeDeadlineSeconds: 900
   template:
     metadata:
-      labels:
-        {{- include "ottla.selector" . | nindent 8 }}
-        app.kubernetes.io/component: provisioning
-        {{ $name }}-client: "true"
-        {{- with $provisioning.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with $provisioning.podAnnotations }}
-      annotations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- $podMetadata | nindent 6 }}
     spec:
       restartPolicy: OnFailure
       enableServiceLinks: false

@@ -36,12 +36,7 @@ spec:
   backoffLimit: 0
   template:
     metadata:
-      {{- /* A service mesh's sidecar would keep the Job from completing. */}}
-      labels:
-        {{- $labels := dict "app.kubernetes.io/component" "scale-down" (printf "%s-client" (include "ottla.fullname" .)) "true" }}
-        {{- merge $labels (include "ottla.selector" . | fromYaml) .Values.scaleDown.podLabels .Values.commonLabels (dict "sidecar.istio.io/inject" "false") | toYaml | nindent 8 }}
-      annotations:
-        {{- merge dict .Values.scaleDown.podAnnotations (dict "linkerd.io/inject" "disabled") | toYaml | nindent 8 }}
+      {{- include "ottla.meshlessMetadata" (dict "root" . "labels" (dict "app.kubernetes.io/component" "scale-down") "values" .Values.scaleDown) | nindent 6 }}
     spec:
       restartPolicy: Never
       enableServiceLinks: false

@@ -11,6 +11,9 @@ spec:
       port: {{ int $.Values.service.ports.client }}
       targetPort: tcp-client
       appProtocol: tcp
+    {{- range include "ottla.extraListeners" $ | fromJsonArray }}
+    - { name: tcp-{{ .containerPort }}, port: {{ .servicePort }}, targetPort: tcp-{{ .containerPort }}, appProtocol: tcp }
+    {{- end }}
   selector:
     {{- include "ottla.brokerSelector" $ | nindent 4 }}
 {{- end }}
@@ -28,6 +31,9 @@ spec:
       port: {{ int .Values.listeners.client.containerPort }}
       targetPort: tcp-client
       appProtocol: tcp
+    {{- range include "ottla.extraListeners" . | fromJsonArray }}
+    - { name: tcp-{{ .containerPort }}, port: {{ .containerPort }}, targetPort: tcp-{{ .containerPort }}, appProtocol: tcp }
+    {{- end }}
     {{- if include "ottla.hasControllerPort" . }}
     - name: tcp-controller
       port: {{ include "ottla.controllerPort" . }}

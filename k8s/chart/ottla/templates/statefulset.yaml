@@ -44,9 +44,14 @@ spec:
       securityContext:
         {{- include "ottla.securityContext" (dict "root" . "context" .Values.podSecurityContext) | nindent 8 }}
       {{- end }}
-      {{- with .Values.initContainers }}
+      {{- if or .Values.initContainers (include "ottla.hasRack" .) }}
       initContainers:
+        {{- with .Values.initContainers }}
         {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if include "ottla.hasRack" . }}
+        {{- include "ottla.rackContainer" . | nindent 8 }}
+        {{- end }}
       {{- end }}
       containers:
         - name: kafka
@@ -64,6 +69,17 @@ spec:
             sizeLimit: 16Mi
         {{- with include "ottla.certificateVolume" . | trim }}
         {{- . | nindent 8 }}
+        {{- end }}
+        {{- if include "ottla.clientsCaListeners" . | fromJsonArray }}
+        # The reconciler creates the clients CA, and the broker loads it when it appears.
+        - name: trust
+          projected:
+            sources:
+              - secret: { name: {{ include "ottla.certificateSecret" . }}, items: [{ key: ca.crt, path: ca.crt }] }
+              - secret: { name: {{ include "ottla.reconciledCluster" . }}-clients-ca-cert, items: [{ key: ca.crt, path: clients-ca.crt }], optional: true }
+        {{- end }}
+        {{- if include "ottla.hasRack" . }}
+        {{- include "ottla.rackVolumes" . | nindent 8 }}
         {{- end }}
         {{- with .Values.bucket.encryptionSecret }}
         - name: backup-keys

@@ -3,9 +3,12 @@
 # helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
 apiVersion: v1
 kind: Pod
-{{ include "ottla.metadata" (dict "root" . "name" (printf "%s-test" $name) "component" "test"
-  "labels" (dict (printf "%s-client" $name) "true")
-  "annotations" (dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation")) }}
+metadata:
+  name: {{ $name }}-test
+  namespace: {{ include "ottla.namespace" . }}
+  {{- $labels := merge (dict "app.kubernetes.io/component" "test") (include "ottla.labels" . | fromYaml) }}
+  {{- $annotations := merge (dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation") .Values.commonAnnotations }}
+  {{- include "ottla.meshlessMetadata" (dict "root" . "labels" $labels "annotations" $annotations "values" .Values.test) | nindent 2 }}
 spec:
   restartPolicy: Never
   enableServiceLinks: false
