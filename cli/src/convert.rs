@@ -26,6 +26,9 @@ pub(crate) struct StrimziArgs {
     /// The Kafka resource to convert, if the input has several
     #[arg(long, value_name = "[NAMESPACE/]NAME")]
     name: Option<String>,
+    /// Fail, and print no values, if a broker setting would be dropped
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -35,6 +38,9 @@ pub(crate) fn run(ConvertCommand::Strimzi(args): &ConvertCommand, check_setting:
     let conversion = strimzi::convert(&sources, args.name.as_deref(), check_setting).map_err(Failure::Input)?;
     let mut text =
         format!("# Values for Ottla's Helm chart, from the Strimzi cluster {}.\n", comment(&conversion.cluster_name));
+    let dropped = (!conversion.dropped_settings.is_empty())
+        .then(|| comment(&format!("DROPPED broker settings: {}", conversion.dropped_settings.join(", "))));
+    text.extend(dropped.iter().map(|dropped| format!("# {dropped}\n")));
     if !conversion.omissions.is_empty() {
         text.push_str("# Not carried over, or changed:\n");
     }
@@ -43,8 +49,19 @@ pub(crate) fn run(ConvertCommand::Strimzi(args): &ConvertCommand, check_setting:
         eprintln!("ottla: warning: {line}");
         text.push_str(&format!("# - {line}\n"));
     }
+    // This is the last line on a terminal, where the warnings before it may have scrolled away.
+    match dropped {
+        Some(dropped) if args.strict => return Err(Failure::Input(format!("{dropped}; correct or remove them"))),
+        Some(dropped) => eprintln!("ottla: {dropped}"),
+        None => {}
+    }
     let omissions: Vec<String> = conversion.omissions.iter().map(ToString::to_string).collect();
-    let result = serde_json::json!({ "cluster": conversion.cluster_name, "values_yaml": conversion.values, "omissions": omissions });
+    let result = serde_json::json!({
+        "cluster": conversion.cluster_name,
+        "values_yaml": conversion.values,
+        "omissions": omissions,
+        "dropped_settings": conversion.dropped_settings,
+    });
     print_result(args.output, &result, &(text + &conversion.values))
 }
 

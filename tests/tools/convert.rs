@@ -19,7 +19,18 @@ fn values_go_to_standard_output_and_omissions_to_both() {
     assert!(output.status.success(), "{output:?}");
     assert_eq!(String::from_utf8(output.stdout).unwrap(), VALUES);
     let warnings = String::from_utf8(output.stderr).unwrap().replace("ottla: warning: ", "# - ");
-    assert!(warnings.contains("SECURITY: ") && VALUES.contains(&warnings), "{warnings}");
+    let (warnings, dropped) = warnings.split_once("ottla: ").unwrap();
+    assert!(warnings.contains("SECURITY: ") && VALUES.contains(warnings), "{warnings}");
+    assert_eq!(dropped, "DROPPED broker settings: num.network.threads, create.topic.policy.class.name\n");
+}
+
+#[test]
+fn strict_conversion_fails_only_if_a_setting_is_dropped() {
+    let output = convert(&["-", "--strict"], RESOURCES.as_bytes());
+    assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
+    let is_dropped = |line: &&str| line.contains("num.network.threads") || line.contains("policy.class.name");
+    let corrected: Vec<&str> = RESOURCES.lines().filter(|line| !is_dropped(line)).collect();
+    assert!(convert(&["-", "--strict"], corrected.join("\n").as_bytes()).status.success());
 }
 
 #[test]

@@ -1,17 +1,16 @@
 # Values for Ottla's Helm chart, from the Strimzi cluster events.
+# DROPPED broker settings: num.network.threads, create.topic.policy.class.name
 # Not carried over, or changed:
-# - SECURITY: Kafka/events spec.kafka.authorization.type: ACLs are not part of the values, so only super users have access until you run `ottla user apply -f` with the KafkaUser resources
+# - SECURITY: Kafka/events spec.kafka.authorization.type: ACLs are not part of the values, so only super users have access until the KafkaUser resources are applied
 # - SECURITY: Kafka/events spec.kafka.config.create.topic.policy.class.name: it is not supported: Java plug-ins cannot be loaded; remove it
 # - SECURITY: Kafka/events spec.kafka.config.super.users: Strimzi ignores this setting
-# - SECURITY: Kafka/events spec.kafka.listeners[1].authentication: users are not part of the values; create them as ottla-admin with `ottla user apply -f`, from the KafkaUser resources and their Secrets
+# - SECURITY: Kafka/events spec.kafka.listeners[1].authentication: users are not part of the values; give the KafkaUser resources and their Secrets to the reconciler, or to `ottla user apply -f` as ottla-admin
 # - SECURITY: Kafka/events spec.kafka.listeners[1].tls: the chart generates a new CA, which clients must trust; or set tls.existingSecret to one Secret with tls.crt, tls.key and ca.crt for all listeners
-# - SECURITY: Kafka/events spec.kafka.listeners[2].authentication: the chart does not know Strimzi's clients CA, so existing client certificates are rejected; add that CA to ca.crt in the Secret of tls.existingSecret
+# - SECURITY: Kafka/events spec.kafka.listeners[2].authentication: existing client certificates are rejected unless the new cluster has Strimzi's clients CA; copy its two Secrets for the reconciler, or add it to ca.crt in the Secret of tls.existingSecret
 # - SECURITY: Kafka/events spec.kafka.listeners[2].tls: the chart generates a new CA, which clients must trust; or set tls.existingSecret to one Secret with tls.crt, tls.key and ca.crt for all listeners
-# - Kafka/events spec.entityOperator: there are no operators; run `ottla topic apply` and `ottla user apply` on the same resources
+# - Kafka/events spec.entityOperator: the reconciler also applies KafkaTopic resources
 # - Kafka/events spec.kafka.config.num.network.threads: it has no effect: thread pools are sized from the available CPUs
-# - Kafka/events spec.kafka.listeners[0]: the chart has one listener inside Kubernetes, and the most secure one is kept; move the clients of port 9092 to it
 # - Kafka/events spec.kafka.metricsConfig: every broker serves /metrics, including consumer lag, without rules or filters; the values enable a ServiceMonitor for it, which requires the Prometheus operator
-# - Kafka/events spec.kafka.rack: the chart cannot set broker.rack from a node label, so replicas are placed without regard to racks; only the pods are spread over them
 # - Kafka/events spec.kafka.version: the chart's image decides the version
 # - KafkaNodePool/data spec.jvmOptions: the broker does not run on a JVM
 # - KafkaNodePool/data spec.resources.requests.memory: it becomes the limit too, because the broker sizes its buffers from the limit
@@ -76,6 +75,10 @@ listeners:
   client:
     containerPort: 9093
     protocol: SASL_SSL
+  extraListeners:
+    - name: port9092
+      containerPort: 9092
+      protocol: PLAINTEXT
   external:
     protocol: SSL
     sslClientAuth: required
@@ -95,6 +98,8 @@ networkPolicy:
         - namespaceSelector:
             matchLabels:
               kafka-access: "true"
+    - ports:
+        - port: 9092
 externalAccess:
   enabled: true
   service:
@@ -114,12 +119,21 @@ sasl:
       - ottla-admin
 authorizerClassName: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 superUsers: "User:CN=operator;User:audit;User:inter_broker_user;User:ottla-admin"
+reconciler:
+  enabled: true
+  cluster: events
+  allowedSuperUsers:
+    - "CN=operator"
+    - audit
 config:
   min.insync.replicas: "2"
   log.retention.bytes: "9007199254740993"
   auto.create.topics.enable: "false"
 commonLabels:
   team: payments
+rack:
+  enabled: true
+  topologyKey: topology.kubernetes.io/zone
 metrics:
   serviceMonitor:
     enabled: true

@@ -51,13 +51,15 @@ const SECURITY_WORDS: [&str; 10] = [
     "max.connection",
 ];
 
+/// Returns the names of the settings that apply under Strimzi, and are not carried over.
 pub(super) fn convert(
     kafka: &Field<'_>,
     security: Security,
     check_setting: SettingCheck,
     values: &mut Values,
-) -> Result<(), String> {
-    let Some(config) = kafka.get("config")? else { return Ok(()) };
+) -> Result<Vec<String>, String> {
+    let mut dropped = Vec::new();
+    let Some(config) = kafka.get("config")? else { return Ok(dropped) };
     for (name, field) in config.entries()? {
         let written = field.text()?.trim();
         // Helm renders a large number as 1.048576e+07. Text that only looks like a number is valid as it is.
@@ -66,14 +68,21 @@ pub(super) fn convert(
         let value = number.as_deref().unwrap_or(written);
         match check(name, value, security).map_err(str::to_owned).and_then(|()| check_setting(name, value)) {
             Ok(()) => values.set_entry("config", name, string(value)),
-            Err(reason) => field.note(SECURITY_WORDS.iter().any(|word| name.contains(word)), &reason),
+            Err(reason) => {
+                field.note(SECURITY_WORDS.iter().any(|word| name.contains(word)), &reason);
+                dropped.extend((!is_ignored_by_strimzi(name)).then(|| name.to_owned()));
+            }
         }
     }
-    Ok(())
+    Ok(dropped)
+}
+
+fn is_ignored_by_strimzi(name: &str) -> bool {
+    IGNORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && !APPLIED_KEYS.contains(&name)
 }
 
 fn check(name: &str, value: &str, security: Security) -> Result<(), &'static str> {
-    if IGNORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && !APPLIED_KEYS.contains(&name) {
+    if is_ignored_by_strimzi(name) {
         Err("Strimzi ignores this setting")
     } else if value.contains("${") || name.starts_with("config.providers") {
         Err("config providers are not converted; pass the setting in extraEnvVars")

@@ -1,5 +1,7 @@
-//! Converts listeners, authentication and authorization. The chart has one listener inside Kubernetes, which also carries
-//! the traffic between brokers, and one outside.
+//! Converts listeners, authentication and authorization. The most secure listener inside Kubernetes also carries the
+//! traffic between brokers. The chart has only one listener outside.
+
+use std::cmp::Reverse;
 
 use super::field::Field;
 use super::pools::NodeCounts;
@@ -53,7 +55,7 @@ pub(super) fn convert<'a>(
     values: &mut Values,
 ) -> Result<Security, String> {
     let list_field = kafka.required("listeners")?;
-    let (internal, external) = choose(&list_field)?;
+    let Listeners { internal, extra, external } = choose(&list_field)?;
     unused_fields::reject_empty(kafka, "authorization")?;
     let authorization = kafka.get("authorization")?;
     let mut client = convert_client(&list_field, internal.as_ref(), external.as_ref(), values)?;
@@ -68,19 +70,25 @@ pub(super) fn convert<'a>(
         let Some(listener) = listener else { continue };
         convert_authentication(name, listener, check_setting, values)?;
     }
-    let mut has_tls = client.has_tls;
+    convert_extra(&extra, check_setting, values)?;
+    convert_peers(internal.iter().chain(&extra), values)?;
+    let all = || [&client].into_iter().chain(&extra).chain(&external);
+    let mut has_tls = client.has_tls || extra.iter().any(|listener| listener.has_tls);
     if let Some(external) = &external {
         set_protocol("external", external, values);
     }
-    let has_own_certificate = convert_certificate([&client].into_iter().chain(&external), values)?;
+    let has_own_certificate = convert_certificate(all(), values)?;
     if let Some(external) = &external {
         has_tls |= external_access::convert(external, kafka, counts, has_own_certificate, values)? && external.has_tls;
     }
-    let ports = [Some(client.port), external.as_ref().map(|external| external.port)];
-    if ports.contains(&Some(CONTROLLER_PORT)) {
+    let ports: Vec<u16> = all().map(|listener| listener.port).collect();
+    if let Some((_, port)) = ports.iter().enumerate().find(|(index, port)| ports[..*index].contains(port)) {
+        return Err(list_field.error(&format!("two listeners have port {port}; change one")));
+    }
+    if ports.contains(&CONTROLLER_PORT) {
         values.set("listeners.controller.containerPort", literal(&STRIMZI_CONTROLLER_PORT));
     }
-    if ports.contains(&Some(LOCAL_PORT)) {
+    if ports.contains(&LOCAL_PORT) {
         values.set("listeners.local.enabled", literal(&false));
     }
     let is_multi_node = counts.controllers + counts.brokers > 1;
@@ -91,9 +99,7 @@ pub(super) fn convert<'a>(
                       listeners.client.protocol and listeners.controller.protocol to SASL_SSL";
         client.field.note(true, reason);
     }
-    let has_sasl =
-        [&client].into_iter().chain(&external).any(|listener| listener.authentication == Authentication::Sasl);
-    if has_sasl {
+    if all().any(|listener| listener.authentication == Authentication::Sasl) {
         for key in ["enabledMechanisms", "interBrokerMechanism", "controllerMechanism"] {
             values.set_entry("sasl", key, string(SCRAM));
         }
@@ -105,28 +111,33 @@ pub(super) fn convert<'a>(
     Ok(Security { has_tls, has_authorizer: authorization.is_some() })
 }
 
-/// Returns the most secure listener inside Kubernetes and the most secure one outside, and reports the others.
-fn choose<'a>(listeners: &Field<'a>) -> Result<(Option<Listener<'a>>, Option<Listener<'a>>), String> {
-    let (mut internal, mut external) = (None, None);
-    for field in listeners.items()? {
-        let listener = read(field)?;
-        let chosen: &mut Option<Listener<'a>> = if listener.is_internal() { &mut internal } else { &mut external };
-        let rank = |listener: &Listener<'_>| {
-            let is_supported = matches!(listener.kind, "internal" | "nodeport" | "loadbalancer");
-            (listener.authentication != Authentication::None, listener.has_tls, is_supported)
-        };
-        let is_better = chosen.as_ref().is_none_or(|chosen| rank(&listener) > rank(chosen));
-        if let Some(dropped) = if is_better { chosen.replace(listener) } else { Some(listener) } {
-            let place = if dropped.is_internal() { "inside" } else { "outside" };
-            let reason = format!(
-                "the chart has one listener {place} Kubernetes, and the most secure one is kept; move the clients of port \
-                 {} to it",
-                dropped.port
-            );
-            dropped.field.omit(dropped.has_tls || dropped.authentication != Authentication::None, &reason);
-        }
+struct Listeners<'a> {
+    /// The most secure listener inside Kubernetes.
+    internal: Option<Listener<'a>>,
+    /// The other listeners inside.
+    extra: Vec<Listener<'a>>,
+    /// The most secure listener outside.
+    external: Option<Listener<'a>>,
+}
+
+/// Sorts the listeners into those of the chart, and reports the others.
+fn choose<'a>(listeners: &Field<'a>) -> Result<Listeners<'a>, String> {
+    let mut all = listeners.items()?.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    all.sort_by_key(|listener| {
+        let is_supported = matches!(listener.kind, "internal" | "nodeport" | "loadbalancer");
+        Reverse((listener.authentication != Authentication::None, listener.has_tls, is_supported))
+    });
+    let (mut extra, outside): (Vec<_>, Vec<_>) = all.into_iter().partition(Listener::is_internal);
+    for dropped in outside.iter().skip(1) {
+        let reason = format!(
+            "the chart has one listener outside Kubernetes, and the most secure one is kept; move the clients of port {} \
+             to it",
+            dropped.port
+        );
+        dropped.field.omit(dropped.has_tls || dropped.authentication != Authentication::None, &reason);
     }
-    Ok((internal, external))
+    let internal = (!extra.is_empty()).then(|| extra.remove(0));
+    Ok(Listeners { internal, extra, external: outside.into_iter().next() })
 }
 
 fn read(field: Field<'_>) -> Result<Listener<'_>, String> {
@@ -150,7 +161,7 @@ impl Listener<'_> {
     }
 }
 
-/// Converts the port and the network policy of the chart's client listener, and returns that listener. Without an
+/// Converts the port of the chart's client listener, and returns that listener. Without an
 /// internal listener, it is as secure as the external one, and closed to other pods.
 fn convert_client<'a>(
     listeners: &Field<'a>,
@@ -167,33 +178,66 @@ fn convert_client<'a>(
         }
         (None, None) => return Err(listeners.error("the list is empty; add a listener")),
     };
-    if external.is_some_and(|external| external.port == client.port) {
-        return Err(listeners.error(&format!("two listeners have port {}; change one", client.port)));
-    }
     values.set("listeners.client.containerPort", literal(&client.port));
     values.set("service.ports.client", literal(&client.port));
-    let Some(internal) = internal else { return Ok(client) };
-    if internal.kind == "cluster-ip" {
-        internal.field.required("type")?.note(false, "brokers advertise their pods' names, and have no Service each");
-    }
-    let peers: Vec<Node> =
-        internal.field.items_at("networkPolicyPeers")?.iter().map(|peer| peer.take().clone()).collect();
-    if !peers.is_empty() {
-        let ports = list(vec![map(vec![("port", literal(&client.port))])]);
-        values.set("networkPolicy.allowExternal", literal(&false));
-        values.set("networkPolicy.extraIngress", list(vec![map(vec![("ports", ports), ("from", list(peers))])]));
-    }
     Ok(client)
 }
 
-fn set_protocol(name: &str, listener: &Listener<'_>, values: &mut Values) {
-    let (protocol, client_auth) = match (listener.authentication, listener.has_tls) {
+fn convert_extra(listeners: &[Listener<'_>], check_setting: SettingCheck, values: &mut Values) -> Result<(), String> {
+    let mut entries = Vec::new();
+    for listener in listeners {
+        // Clients never see the name, and Strimzi's could be one of the chart's.
+        let name = format!("port{}", listener.port);
+        let (protocol, client_auth) = protocol_of(listener);
+        let mut entry =
+            vec![("name", string(&name)), ("containerPort", literal(&listener.port)), ("protocol", string(protocol))];
+        entry.extend(client_auth.map(|client_auth| ("sslClientAuth", string(client_auth))));
+        entries.push(map(entry));
+        convert_authentication(&name, listener, check_setting, values)?;
+    }
+    if !entries.is_empty() {
+        values.set("listeners.extraListeners", list(entries));
+    }
+    Ok(())
+}
+
+/// Converts the network policies of the listeners inside Kubernetes. If one has peers, each needs its own rule.
+fn convert_peers<'a>(listeners: impl Iterator<Item = &'a Listener<'a>>, values: &mut Values) -> Result<(), String> {
+    let (mut rules, mut is_restricted) = (Vec::new(), false);
+    for listener in listeners {
+        if listener.kind == "cluster-ip" {
+            listener
+                .field
+                .required("type")?
+                .note(false, "brokers advertise their pods' names, and have no Service each");
+        }
+        let peers: Vec<Node> =
+            listener.field.items_at("networkPolicyPeers")?.iter().map(|peer| peer.take().clone()).collect();
+        is_restricted |= !peers.is_empty();
+        let mut rule = vec![("ports", list(vec![map(vec![("port", literal(&listener.port))])]))];
+        rule.extend((!peers.is_empty()).then(|| ("from", list(peers))));
+        rules.push(map(rule));
+    }
+    if is_restricted {
+        values.set("networkPolicy.allowExternal", literal(&false));
+        values.set("networkPolicy.extraIngress", list(rules));
+    }
+    Ok(())
+}
+
+/// Returns the security protocol, and the setting for client certificates.
+fn protocol_of(listener: &Listener<'_>) -> (&'static str, Option<&'static str>) {
+    match (listener.authentication, listener.has_tls) {
         (Authentication::None, false) => ("PLAINTEXT", None),
         (Authentication::None, true) => ("SSL", Some("none")),
         (Authentication::Certificate, _) => ("SSL", Some("required")),
         (Authentication::Sasl, false) => ("SASL_PLAINTEXT", None),
         (Authentication::Sasl, true) => ("SASL_SSL", None),
-    };
+    }
+}
+
+fn set_protocol(name: &str, listener: &Listener<'_>, values: &mut Values) {
+    let (protocol, client_auth) = protocol_of(listener);
     values.set(&format!("listeners.{name}.protocol"), string(protocol));
     if let Some(client_auth) = client_auth {
         values.set(&format!("listeners.{name}.sslClientAuth"), string(client_auth));
@@ -210,12 +254,12 @@ fn convert_authentication(
     let Some(settings) = listener.field.get("authentication")? else { return Ok(()) };
     let reason = match settings.required("type")?.text()? {
         "tls" => {
-            "the chart does not know Strimzi's clients CA, so existing client certificates are rejected; add that CA \
-                  to ca.crt in the Secret of tls.existingSecret"
+            "existing client certificates are rejected unless the new cluster has Strimzi's clients CA; copy its two \
+             Secrets for the reconciler, or add it to ca.crt in the Secret of tls.existingSecret"
         }
         "scram-sha-512" => {
-            "users are not part of the values; create them as ottla-admin with `ottla user apply -f`, from \
-                            the KafkaUser resources and their Secrets"
+            "users are not part of the values; give the KafkaUser resources and their Secrets to the reconciler, or \
+             to `ottla user apply -f` as ottla-admin"
         }
         "oauth" => match oauth_settings(&settings, check_setting)? {
             Some(oauth) => {
@@ -317,12 +361,19 @@ fn convert_authorization(
     let kind = authorization.required("type")?;
     let is_standard = kind.one_of(&["simple", "custom", "keycloak", "opa"])? == "simple"
         || authorization.text_at("authorizerClass")? == Some(STANDARD_AUTHORIZER);
-    kind.note(true, match is_standard {
-        true => "ACLs are not part of the values, so only super users have access until you run `ottla user apply -f` with \
-                 the KafkaUser resources",
-        false => "only Kafka's ACLs are supported, so they are enabled instead; only super users have access until you \
-                  add ACLs",
-    });
+    kind.note(
+        true,
+        match is_standard {
+            true => {
+                "ACLs are not part of the values, so only super users have access until the KafkaUser resources \
+                 are applied"
+            }
+            false => {
+                "only Kafka's ACLs are supported, so they are enabled instead; only super users have access until you \
+                  add ACLs"
+            }
+        },
+    );
     let mut users = Vec::new();
     for user in authorization.items_at("superUsers")? {
         match user.text()? {

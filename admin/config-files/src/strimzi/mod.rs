@@ -5,6 +5,7 @@
 //! by a stricter one, never by a weaker one.
 
 mod broker_settings;
+mod entity_operator;
 mod external_access;
 mod field;
 mod listeners;
@@ -36,6 +37,8 @@ pub struct Conversion {
     pub values: String,
     /// Everything that is not carried over unchanged, security settings first.
     pub omissions: Vec<Omission>,
+    /// The names of the broker settings that apply under Strimzi, and are not carried over. Each is also an omission.
+    pub dropped_settings: Vec<String>,
 }
 
 /// A field that is dropped or changed.
@@ -72,10 +75,12 @@ pub fn convert(sources: &[Source], selected: Option<&str>, check_setting: Settin
     let mut values = Values::default();
     let counts = pools::convert(&cluster, &kafka, &mut values)?;
     let security = listeners::convert(&cluster, &kafka, counts, check_setting, &mut values)?;
-    broker_settings::convert(&kafka, security, check_setting, &mut values)?;
+    entity_operator::convert(&cluster, &kafka, &mut values)?;
+    let dropped_settings = broker_settings::convert(&kafka, security, check_setting, &mut values)?;
     pod_template::convert_cluster_wide(&cluster.kafka, &mut values)?;
     for resource in [&cluster.kafka].into_iter().chain(&cluster.pools) {
         unused_fields::report(resource)?;
     }
-    Ok(Conversion { cluster_name: cluster.name.to_owned(), values: values.to_yaml(), omissions: report.omissions() })
+    let (cluster_name, omissions) = (cluster.name.to_owned(), report.omissions());
+    Ok(Conversion { cluster_name, values: values.to_yaml(), omissions, dropped_settings })
 }

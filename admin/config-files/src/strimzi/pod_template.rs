@@ -116,9 +116,6 @@ fn rename_labels(node: &mut Node, rename: &mut dyn FnMut(&mut String)) {
 /// Spreads the pods over the racks, unless the template has its own constraints.
 fn convert_rack(cluster_name: &str, kafka: &Field<'_>, values: &mut Values) -> Result<(), String> {
     let Some(rack) = kafka.get("rack")? else { return Ok(()) };
-    let reason = "the chart cannot set broker.rack from a node label, so replicas are placed without regard to racks; \
-                  only the pods are spread over them";
-    rack.omit(false, reason);
     if let Some(key) = rack.text_at("topologyKey")?.filter(|_| values.get("topologySpreadConstraints").is_none()) {
         let label = format!("{LABEL_PREFIX}cluster");
         values.set_entry("podLabels", &label, string(cluster_name));
@@ -141,6 +138,11 @@ pub(super) fn convert_cluster_wide(resource: &Field<'_>, values: &mut Values) ->
         if ![STRIMZI_PREFIX, "app.kubernetes.io/", "helm.sh/"].iter().any(|prefix| name.starts_with(prefix)) {
             values.set_entry("commonLabels", name, string(label.text()?));
         }
+    }
+    if let Some(key) = kafka.text_at("rack.topologyKey")? {
+        kafka.text_at("rack.type")?;
+        values.set("rack.enabled", literal(&true));
+        values.set("rack.topologyKey", string(key));
     }
     for (from, to) in CLUSTER_STRING_MAPS {
         copy_strings(kafka.get(from)?, to, values)?;

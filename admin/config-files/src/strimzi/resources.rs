@@ -53,8 +53,12 @@ pub(super) fn select<'a>(
     }
     for (kind, count) in &objects.others {
         let (is_security, reason) = match *kind {
-            "KafkaTopic" => (false, "apply the same file to the new cluster with `ottla topic apply -f`"),
-            "KafkaUser" => (true, "apply the same file to the new cluster with `ottla user apply -f`"),
+            "KafkaTopic" => {
+                (false, "apply the same file to the new cluster with the reconciler, or `ottla topic apply -f`")
+            }
+            "KafkaUser" => {
+                (true, "apply the same file to the new cluster with the reconciler, or `ottla user apply -f`")
+            }
             "KafkaConnect" => (false, "not converted; the chart's kafkaConnect values run workers from your own image"),
             _ => (*kind == "NetworkPolicy", "only Kafka and KafkaNodePool resources are converted"),
         };

@@ -126,7 +126,28 @@ fn brokers_that_authenticate_by_certificate_are_super_users() {
     .has("listeners/controller/containerPort", "9090")
     .has("fullnameOverride", "k-ottla")
     .has("superUsers", "\"User:CN=k-ottla\"")
-    .reports("Kafka/k spec.kafka.listeners[0]: the chart has one listener inside");
+    .has("listeners/extraListeners", "- name: port9092 containerPort: 9092 protocol: PLAINTEXT");
+}
+
+#[test]
+fn a_restricted_listener_stays_restricted_beside_an_open_one() {
+    let restricted = PLAIN.replace('}', ", networkPolicyPeers: [{podSelector: {}}]}");
+    Converted::new(&cluster(&format!("{restricted}, {{{TLS}}}"), ""))
+        .has("networkPolicy/allowExternal", "false")
+        .has("networkPolicy/extraIngress", "- ports: - port: 9093 - ports: - port: 9092 from: - podSelector: {}");
+}
+
+#[test]
+fn the_entity_operator_becomes_the_reconciler() {
+    let with = |operator: &str| {
+        let text = cluster(PLAIN, "authorization: {type: simple, superUsers: [CN=a]}");
+        Converted::new(&text.replace("}\n---", &format!("}}\n  entityOperator: {{{operator}}}\n---")))
+    };
+    with("topicOperator: {watchedNamespace: n}, userOperator: {watchedNamespace: n}")
+        .has("reconciler", "enabled: true cluster: k watchedNamespace: \"n\" allowedSuperUsers: - \"CN=a\"")
+        .reports("Kafka/k spec.entityOperator.topicOperator: deleting a KafkaTopic keeps its topic");
+    with("topicOperator: {}").reports("SECURITY: Kafka/k spec.entityOperator: the reconciler also applies KafkaUser");
+    assert_eq!(with("topicOperator: {watchedNamespace: n}, userOperator: {}").value("reconciler"), None);
 }
 
 #[test]

@@ -5,17 +5,15 @@ use crate::unknown_keys::closest_match;
 use crate::yaml::{self, Node, Value};
 
 const NO_JVM: &str = "the broker does not run on a JVM";
-const NEW_CA: &str = "the chart generates one CA and never renews it; manage certificates through tls.existingSecret";
 const POOLS_APPLY: &str = "the node pools have their own, which Strimzi uses instead";
 const NO_EQUIVALENT: &str = "the chart has no equivalent";
 
 /// The reasons for omitting fields, by the end of their paths.
 const REASONS: &[(&str, &str)] = &[
     (".zookeeper", "the brokers store the metadata themselves"),
-    (".entityOperator", "there are no operators; run `ottla topic apply` and `ottla user apply` on the same resources"),
     (".cruiseControl", "use `ottla cluster balance`; new brokers get their share of replicas automatically"),
-    (".clusterCa", NEW_CA),
-    (".clientsCa", NEW_CA),
+    (".clusterCa", "the chart generates one CA and never renews it; manage certificates through tls.existingSecret"),
+    (".clientsCa", "the reconciler uses Strimzi's clients CA if you copy its Secrets, and never renews it"),
     (".maintenanceTimeWindows", "brokers reload certificates without a restart"),
     (".jmxTrans", NO_JVM),
     (".jvmOptions", NO_JVM),
