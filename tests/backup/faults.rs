@@ -169,6 +169,21 @@ async fn a_wrong_or_removed_bucket_setting_hides_no_tiered_records() {
     assert_records(&cluster, "events", 0..500).await;
 }
 
+#[tokio::test]
+async fn the_remedy_for_a_lost_bucket_lets_the_backup_continue() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "events", 1, &TIERED).await;
+    produce(&cluster, "events", 0, 0..100).await;
+    await_eviction(&broker, "events");
+    let broker = broker.restart_with(&[&format!("ottla.bucket={}", store.url("new"))]);
+    let remedy = "config set --topic events remote.storage.enable=false remote.log.delete.on.disable=true";
+    broker.await_line(&["ERROR", remedy]);
+    run(&broker.address, remedy);
+    run(&broker.address, "backup now");
+    run(&broker.address, "backup verify");
+}
+
 #[test]
 fn invalid_settings_stop_the_start() {
     let ((_store, url), directory) = (store(), tempfile::tempdir().unwrap());

@@ -82,7 +82,8 @@ impl Backup {
         {
             return Err(BackupError::Failed(format!(
                 "{bucket} lacks this cluster's objects, which the tiered topic {topic} needs; correct ottla.bucket or copy \
-                 the objects there; if they are lost, disable remote.storage.enable on the topic"
+                 the objects there; if they are lost, run `ottla config set --topic {topic} \
+                 remote.storage.enable=false remote.log.delete.on.disable=true`"
             )));
         } else if let Some(newest) = catalog.newest().filter(|_| !is_own) {
             return Err(BackupError::Failed(format!(
