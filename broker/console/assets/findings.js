@@ -4,8 +4,11 @@ import { el, prose } from "./dom.js";
 
 /** @typedef {{check: string, level: "ok" | "warn" | "fail", what: string, cure: string | null, outage?: "cause" | "consequence"}} Finding */
 
-/** @param {string} text */
-export const sentence = (text) => prose(text.charAt(0).toUpperCase() + text.slice(1));
+/**
+ * Capitalizes the first word, unless it is the name of a partition or a setting.
+ * @param {string} text
+ */
+export const sentence = (text) => prose(text.replace(/^[a-z](?=[a-z]*(?:[ ,:]|$))/, (letter) => letter.toUpperCase()));
 
 /** @param {Finding[]} findings */
 const style = (findings) => (findings.some(({ level }) => level === "fail") ? "bad" : "warn");

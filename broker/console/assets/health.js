@@ -59,7 +59,7 @@ function render(cluster, reassignments) {
       return [one.listener, one.subject, `${utcTime(one.expires_ms).slice(0, 16)}, ${days < 0 ? "expired" : `in ${count(days)} days`}`];
     })),
     passed.length > 0 && el("details", { open: passed.length === findings.length }, el("summary", null, "Passed checks"),
-      el("ul", null, passed.map((finding) => el("li", null, sentence(finding.what))))),
+      el("ul", null, passed.map(({ check, what }) => el("li", null, sentence(/^\d/.test(what) ? `${check}: ${what}` : what))))),
     el("p", { class: "quiet" }, `Ottla ${cluster.version} · Cluster ID ${cluster.cluster_id} · Reported by broker ${cluster.node_id}`),
   );
 }
