@@ -355,14 +355,7 @@ impl CommandLine {
             Command::Convert(subcommand) => NativeCommand::Convert(subcommand),
             Command::Kubernetes(subcommand) => NativeCommand::Kubernetes(subcommand),
             Command::Cert(subcommand) => NativeCommand::Cert(subcommand),
-            Command::Cluster(ClusterArgs { output, command }) => {
-                match command.unwrap_or(ClusterCommand::Describe(output)) {
-                    ClusterCommand::Describe(output) => NativeCommand::Cluster(output),
-                    ClusterCommand::Balance(args) => NativeCommand::Balance(args),
-                    ClusterCommand::Remove(args) => NativeCommand::RemoveNodes(args),
-                    ClusterCommand::Recover(args) => NativeCommand::Recover(args),
-                }
-            }
+            Command::Cluster(args) => args.into_command(),
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
             Command::Backup(subcommand) => NativeCommand::Backup(subcommand),
             Command::Doctor(args) => NativeCommand::Doctor(args),
@@ -371,6 +364,17 @@ impl CommandLine {
         };
         let config = command_config.or_else(|| environment(CONFIG_VARIABLE).map(PathBuf::from));
         Ok(Invocation::Native(NativeInvocation { bootstrap: address, config, profile, subcommand }))
+    }
+}
+
+impl ClusterArgs {
+    fn into_command(self) -> NativeCommand {
+        match self.command.unwrap_or(ClusterCommand::Describe(self.output)) {
+            ClusterCommand::Describe(output) => NativeCommand::Cluster(output),
+            ClusterCommand::Balance(args) => NativeCommand::Balance(args),
+            ClusterCommand::Remove(args) => NativeCommand::RemoveNodes(args),
+            ClusterCommand::Recover(args) => NativeCommand::Recover(args),
+        }
     }
 }
 

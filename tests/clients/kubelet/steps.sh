@@ -43,7 +43,8 @@ has_more_records() { [ "$(wc -l <"$state/acknowledged")" -gt "$1" ]; }
 
 has_every_record() {
   sort "$state/acknowledged" >"$state/expected"
-  timeout 120 kcat -b $BOOTSTRAP -C -t orders -e -q | sort -u | comm -13 - "$state/expected" | head | { ! grep .; }
+  timeout 120 kcat -b $BOOTSTRAP -C -t orders -e -q | sort -u | comm -13 - "$state/expected" >"$state/missing" &&
+    diff /dev/null "$state/missing"
 }
 
 # After a power cut the pods still look ready, so only new acknowledgements show that the cluster works.

@@ -53,7 +53,8 @@ class ControlPlane:
 
         def start(command):
             program, *args = command.split()
-            subprocess.Popen([program, *args], cwd=state, stdout=open(logs / f"{program}.log", "w"), stderr=subprocess.STDOUT)
+            with open(logs / f"{program}.log", "w") as log:
+                subprocess.Popen([program, *args], cwd=state, stdout=log, stderr=subprocess.STDOUT)
 
         start("etcd --data-dir etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379"
               " --listen-peer-urls http://127.0.0.1:2380")

@@ -67,7 +67,7 @@ class Pod:
         self.path = f"/api/v1/namespaces/{self.namespace}/pods/{self.name}"
         self.ip = f"10.77.{number // 250 + 1}.{number % 250 + 1}"
         self.root = kubelet.state / "pods" / str(number)
-        self.log = open(kubelet.logs / f"{self.namespace}.{self.name}.log", "a", buffering=1)
+        self.log = (kubelet.logs / f"{self.namespace}.{self.name}.log").open("a", buffering=1)
         self.process, self.env, self.is_abandoned = None, {}, False
         self.is_ready, self.ready_until = False, 0
         self.init_containers = list(self.spec.get("initContainers", []))
@@ -93,7 +93,7 @@ class Pod:
         except ApiError as error:
             # The pod can be gone, or replaced by another of the same name.
             self.note(error)
-        except Exception:
+        except Exception:  # noqa: BLE001 (the pod's log is where a failed scenario shows the cause)
             self.note(traceback.format_exc())
         finally:
             if self.process:
@@ -160,7 +160,7 @@ class Pod:
     def execute(self, command, text="", timeout_s=90):
         """Runs a command in the pod, like kubectl exec."""
         enter = ["nsenter", "--target", str(self.process.pid), "--net", "--mount", "--uts"]
-        return subprocess.run(enter + self.inside(command), input=text, capture_output=True, text=True, timeout=timeout_s)
+        return subprocess.run(enter + self.inside(command), input=text, capture_output=True, text=True, timeout=timeout_s, check=False)
 
     def update_readiness(self):
         """Probes more often than the pod asks for, to save time, but tolerates failures for just as long."""

@@ -30,7 +30,7 @@ def run(scenario, kubelet, work):
     except unittest.SkipTest as reason:
         print(f"skipped {namespace}: {reason}")
         return "skipped"
-    except Exception:
+    except Exception:  # noqa: BLE001 (the other scenarios go on)
         tails = [f"--- {log}\n" + "".join(log.read_text().splitlines(True)[-8:]) for log in sorted(kubelet.logs.glob(f"{namespace}.*"))]
         print(f"FAIL {namespace}\n{''.join(tails)}{traceback.format_exc()}")
         return "failed"

@@ -164,8 +164,8 @@ def certificates(release, declared):
     assert declared.secret("alice") == secret
     declared.patch("user", "alice", spec={"authentication": {"validityDays": 500, "renewalDays": 400}})
     declared.expect("user", "alice")
-    lifetime = subprocess.run(["openssl", "x509", "-noout", "-checkend", str(490 * 86400)], input=declared.secret("alice")["user.crt"], capture_output=True)
-    assert lifetime.returncode == 0, "the certificate was not renewed"
+    is_renewed = ["openssl", "x509", "-noout", "-checkend", str(490 * 86400)]
+    subprocess.run(is_renewed, check=True, input=declared.secret("alice")["user.crt"], capture_output=True)
 
 
 def bad_resources(release, declared):

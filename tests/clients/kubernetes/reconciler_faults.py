@@ -22,7 +22,7 @@ class Faults:
     def __init__(self, release):
         self.api, self.state = release.api, release.kubelet.state / "faults"
         self.binary, self.namespace = release.kubelet.programs / "ottla", release.namespace
-        self.log = open(release.kubelet.logs / f"{release.namespace}.faults.log", "a")
+        self.log = (release.kubelet.logs / f"{release.namespace}.faults.log").open("a")
         self.process, self.is_armed, self.seen = None, False, set()
         # Pages of lists after the first fail while this is set.
         self.breaks_lists, self.broken_lists = False, 0
@@ -51,7 +51,7 @@ class Faults:
             env={"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(API_RELAY)}, stdout=self.log, stderr=self.log)
 
     def ottla(self, *args, port=KAFKA_ADMIN):
-        return subprocess.run([self.binary, *args, "-b", f"127.0.0.1:{port}"], input="a\n", capture_output=True, text=True)
+        return subprocess.run([self.binary, *args, "-b", f"127.0.0.1:{port}"], input="a\n", capture_output=True, text=True, check=False)
 
     def can_produce(self, user, password):
         file = self.state / "client.properties"

@@ -29,7 +29,7 @@ class Release:
         command = ["helm", *args, "--namespace", self.namespace, *(["--values", "-"] if values else [])]
         home = str(self.kubelet.state / "helm")
         env = {**os.environ, "KUBECONFIG": str(self.api.kubeconfig), "HOME": home}
-        return subprocess.run(command, input=json.dumps(values), env=env, capture_output=True, text=True)
+        return subprocess.run(command, input=json.dumps(values), env=env, capture_output=True, text=True, check=False)
 
     def succeed(self, *args, values=None):
         result = self.helm(*args, values=values)
@@ -61,7 +61,7 @@ class Release:
         for hook in (manifest for manifest in manifests if "helm.sh/hook: pre-upgrade" in manifest):
             path = path_of(hook)
             if self.api.apply(hook)["kind"] == "Job":
-                status = wait_for("the hook", lambda: {"succeeded", "failed"} & set(self.api.find(path)["status"]), 300)
+                status = wait_for("the hook", lambda path=path: {"succeeded", "failed"} & set(self.api.find(path)["status"]), 300)
                 assert status == {"succeeded"}, "the hook failed"
                 self.api.request("DELETE", path, {"propagationPolicy": "Background"})
         for manifest in manifests:
