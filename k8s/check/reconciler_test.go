@@ -35,7 +35,12 @@ func TestOnlyAbsentAndOwnCrdsAreRendered(t *testing.T) {
 }
 
 func TestPodsThatMustCompleteHaveNoSidecar(t *testing.T) {
-	objects, _ := decode(renderOutput(t, "default", values{"provisioning.enabled": true, "provisioning.topics": []any{map[string]any{"name": "a"}}}))
+	provisioning := map[string]any{"enabled": true, "topics": []any{map[string]any{"name": "a"}}}
+	result, err := render(load(t), "kafka", "kafka", map[string]any{"provisioning": provisioning})
+	if err != nil {
+		t.Fatal(err)
+	}
+	objects, _ := decode(result.text(true))
 	finite := 0
 	for _, pod := range collect(objects).workloads {
 		if pod.spec.RestartPolicy != "" {

@@ -4,5 +4,6 @@ replicaCount: 3
 listeners:
   extraListeners: [{ name: tls, containerPort: 9095, servicePort: 9093, protocol: SSL }]
 tls: { existingSecret: kafka-tls }
+clusterSecret: { existingSecret: kafka-nodes }
 rack: { enabled: true }
 reconciler: { enabled: true, watchedNamespace: apps, allowedSuperUsers: [CN=admin] }

@@ -88,25 +88,6 @@ metadata:
     helm.sh/chart: ottla-0.1.0
 automountServiceAccountToken: false
 ---
-# Source: ottla/templates/secrets.yaml
-# Authenticates the brokers to each other. Immutable, because a broker that restarted with another value could not rejoin.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: my-cluster-cluster-secret
-  namespace: kafka
-  labels:
-    app.kubernetes.io/name: kafka
-    app.kubernetes.io/instance: my-cluster
-    app.kubernetes.io/version: "0.1.0"
-    app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: ottla-0.1.0
-    app.kubernetes.io/component: broker
-type: Opaque
-immutable: true
-data:
-  cluster-secret: "TFIxZU9BOXc4Y1lXclFrbzdqU29udmhNV05BNHk5MXZ5Ynl1UGdBckhJRUc1bjFF"
----
 # Source: ottla/templates/configmap.yaml
 apiVersion: v1
 kind: ConfigMap
@@ -515,6 +496,7 @@ spec:
             - --reserved-secret=kafka-tls
             - --reserved-secret=my-cluster-tls-passwords
             - --reserved-secret=my-cluster-cluster-secret
+            - --reserved-secret=kafka-nodes
             - --allowed-super-user=CN=admin
           resources:
             limits:
@@ -645,7 +627,7 @@ spec:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: OTTLA_CLUSTER_SECRET
-              valueFrom: { secretKeyRef: { name: my-cluster-cluster-secret, key: cluster-secret } }
+              valueFrom: { secretKeyRef: { name: kafka-nodes, key: cluster-secret } }
             - name: KAFKA_ADVERTISED_LISTENERS
               value: CLIENT://$(POD_NAME).my-cluster-headless.kafka.svc.cluster.local:9092,TLS://$(POD_NAME).my-cluster-headless.kafka.svc.cluster.local:9095
             - { name: KAFKA_CFG_BROKER_RACK_FILE, value: /etc/ottla-rack/name }
