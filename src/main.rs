@@ -26,10 +26,12 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 // and the text is NUL-terminated.
 #[allow(unsafe_code)]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-pub static MALLOC_CONF: &[u8; 114] =
-    b"narenas:2,tcache_max:4096,background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0,lg_extent_max_active_fit:16\0";
+pub static MALLOC_CONF: &[u8; 124] =
+    b"narenas:2,tcache_max:4096,background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0,\
+    lg_extent_max_active_fit:16,thp:never\0";
 
 fn main() -> ExitCode {
+    disable_huge_pages();
     broker::abort_on_panic();
     broker::set_allocator_purge(purge_allocator);
     match cli::parse() {
@@ -46,6 +48,16 @@ fn main() -> ExitCode {
         Invocation::Completion(shell) => cli::print_completion(shell),
         Invocation::CompletionNames(words) => cli::print_completion_names(&words),
         Invocation::KafkaToolNames(names) => cli::print_lines(&names),
+    }
+}
+
+/// Where transparent huge pages are always on, as on Debian, a thread's stack or an arena takes 2 MiB as soon as it is touched.
+/// `thp:never` covers what jemalloc maps before `main`. A kernel that refuses this call only uses more memory.
+fn disable_huge_pages() {
+    // SAFETY: this call takes no pointers.
+    #[allow(unsafe_code)]
+    unsafe {
+        libc::prctl(libc::PR_SET_THP_DISABLE, 1_u64, 0_u64, 0_u64, 0_u64);
     }
 }
 

@@ -38,3 +38,10 @@ fn idle_connections_use_little_memory() {
     let bytes_per_connection = broker.resident_bytes().saturating_sub(before) / 900;
     assert!(bytes_per_connection < 16 * 1024, "{bytes_per_connection} bytes per connection");
 }
+
+#[test]
+fn transparent_huge_pages_are_disabled() {
+    let broker = BrokerProcess::start(&[]);
+    let status = std::fs::read_to_string(format!("/proc/{}/status", broker.pid())).unwrap();
+    assert!(!status.contains("THP_enabled:\t1"), "{status}");
+}
