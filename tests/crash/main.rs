@@ -23,7 +23,9 @@ mod seed_run;
 mod topic_lifecycle;
 mod transactions;
 
+use std::any::Any;
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -69,14 +71,15 @@ fn run_until_covered(seeds: Range<u64>, run_seeds: impl Fn(Range<u64>) -> bool) 
     (0..ROUNDS_MAX).any(|round| run_seeds(seeds.start + round * count..seeds.end + round * count))
 }
 
-/// Runs `run_seed` for each seed on `threads` threads and passes each result to `on_result`.
+/// Runs `run_seed` for each seed on `threads` threads and passes each result to `on_result`. A failure is reported again at
+/// the end, because a report shows only the last lines of a test's output.
 fn run_seeds_in_parallel<T>(
     threads: usize,
     seeds: Range<u64>,
     run_seed: impl Fn(u64) -> T + Sync,
     on_result: impl Fn(T) + Sync,
 ) {
-    let next = AtomicU64::new(seeds.start);
+    let (next, failures) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -85,11 +88,22 @@ fn run_seeds_in_parallel<T>(
                     if seed >= seeds.end {
                         return;
                     }
-                    on_result(run_seed(seed));
+                    match catch_unwind(AssertUnwindSafe(|| run_seed(seed))) {
+                        Ok(result) => on_result(result),
+                        Err(panic) => return failures.lock().unwrap().push(describe_failure(seed, &*panic)),
+                    }
                 }
             });
         }
     });
+    let failures = failures.into_inner().unwrap();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+fn describe_failure(seed: u64, panic: &(dyn Any + Send)) -> String {
+    let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+    let start: Vec<&str> = message.unwrap_or_default().lines().take(3).collect();
+    format!("OTTLA_SEED={seed}: {}", start.join(" "))
 }
 
 fn run(seed: u64) -> RunStats {

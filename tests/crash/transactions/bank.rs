@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use client::{Consumer, Isolation, StartOffset, TopicPartition};
+use client::{Isolation, TopicPartition};
 use test_support::transactional_producer::TransactionProtocol;
 
-use super::context::{ClientContext, poll_with_retries};
+use super::context::{ClientContext, committed_consumer, poll_with_retries};
 use super::history::{PartitionKey, RecordId};
 use super::observers::latest_offset;
 use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason};
@@ -144,8 +144,7 @@ async fn statements(context: &ClientContext) -> Vec<Statement> {
             partitions.push(TopicPartition::new(BANK_TOPIC, partition));
         }
     }
-    let mut consumer = Consumer::new(&context.cluster).isolation(Isolation::ReadCommitted);
-    consumer.assign(&partitions, StartOffset::Earliest).await.unwrap();
+    let mut consumer = committed_consumer(&context.cluster, &partitions).await;
     let mut found = Vec::new();
     while !consumer.is_caught_up() {
         let Some(record) = poll_with_retries(&mut consumer, POLL_TIMEOUT).await else { continue };

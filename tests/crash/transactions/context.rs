@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use client::{ClientError, Cluster, Consumer, FetchedRecord};
+use client::{ClientError, Cluster, Consumer, FetchedRecord, Isolation, StartOffset, TopicPartition};
 use protocol::api::Request;
 use tokio::sync::Notify;
 
@@ -115,20 +115,45 @@ impl ClientContext {
     }
 }
 
-/// Polls for the next record for up to `wait`, retrying on connection loss. The consumer's ten built-in attempts are
-/// not enough, because the test may kill the broker during each of them.
+/// Retries a call of the client library while the broker is down. The library's ten attempts are not enough, because the test
+/// may have killed the broker at each of them.
+pub(crate) struct Outage {
+    started: Instant,
+}
+
+impl Outage {
+    /// No restart takes this long, so a longer outage means that the broker itself is closing connections.
+    const MAX: Duration = Duration::from_secs(30);
+
+    pub(crate) fn new() -> Outage {
+        Outage { started: Instant::now() }
+    }
+
+    /// Backs off if `error` is due to a kill, and fails the test otherwise.
+    pub(crate) async fn tolerate(&self, error: ClientError) {
+        assert!(is_connection_error(&error) && self.started.elapsed() < Outage::MAX, "{error}");
+        backoff().await;
+    }
+}
+
+/// Polls for the next record for up to `wait`.
 pub(crate) async fn poll_with_retries(consumer: &mut Consumer, wait: Duration) -> Option<FetchedRecord> {
-    /// The maximum time to retry. No restart takes this long, so a longer outage means that the broker itself is
-    /// closing connections.
-    const OUTAGE_MAX: Duration = Duration::from_secs(30);
-    let started = Instant::now();
+    let outage = Outage::new();
     loop {
         match consumer.next(wait).await {
             Ok(found) => return found,
-            Err(error) => assert!(is_connection_error(&error) && started.elapsed() < OUTAGE_MAX, "{error}"),
+            Err(error) => outage.tolerate(error).await,
         }
-        backoff().await;
     }
+}
+
+/// Returns a `read_committed` consumer at the start of `partitions`.
+pub(crate) async fn committed_consumer(cluster: &Cluster, partitions: &[TopicPartition]) -> Consumer {
+    let (mut consumer, outage) = (Consumer::new(cluster).isolation(Isolation::ReadCommitted), Outage::new());
+    while let Err(error) = consumer.assign(partitions, StartOffset::Earliest).await {
+        outage.tolerate(error).await;
+    }
+    consumer
 }
 
 /// Retry backoff.

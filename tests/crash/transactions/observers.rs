@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use client::{Consumer, FetchedRecord, Isolation, StartOffset, TopicPartition};
+use client::{FetchedRecord, Isolation, TopicPartition};
 use protocol::ErrorCode;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
-use super::context::{ClientContext, backoff, poll_with_retries};
+use super::context::{ClientContext, backoff, committed_consumer, poll_with_retries};
 use super::history::{PartitionKey, RecordId};
 
 const LATEST: i64 = -1;
@@ -16,8 +16,7 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 pub(crate) async fn consume_committed(context: ClientContext, reader: u32, partitions: &[PartitionKey]) {
     let assigned: Vec<TopicPartition> =
         partitions.iter().map(|(topic, index)| TopicPartition::new(*topic, *index)).collect();
-    let mut consumer = Consumer::new(&context.cluster).isolation(Isolation::ReadCommitted);
-    consumer.assign(&assigned, StartOffset::Earliest).await.unwrap();
+    let mut consumer = committed_consumer(&context.cluster, &assigned).await;
     while !context.is_stopped() {
         let found = poll_with_retries(&mut consumer, Duration::from_millis(20)).await;
         let Some(record) = found else { continue };

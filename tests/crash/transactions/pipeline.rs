@@ -12,7 +12,7 @@ use protocol::records::Codec;
 use test_support::topics::now_ms;
 use test_support::transactional_producer::TransactionProtocol;
 
-use super::context::{ClientContext, backoff, poll_with_retries};
+use super::context::{ClientContext, Outage, backoff, poll_with_retries};
 use super::history::PartitionKey;
 use super::observers::latest_offset;
 use super::producer::{LONG_TIMEOUT_MS, Producer, ProducerConfig, StopReason};
@@ -27,7 +27,13 @@ const FEED_BATCH_MAX: u32 = 4;
 
 /// Writes numbers to the input topic until stopped. Returns the count.
 pub(crate) async fn feed(context: ClientContext, mut random: fastrand::Rng) -> u64 {
-    let mut producer = client::Producer::idempotent(&context.cluster, Codec::None).await.unwrap();
+    let outage = Outage::new();
+    let mut producer = loop {
+        match client::Producer::idempotent(&context.cluster, Codec::None).await {
+            Ok(producer) => break producer,
+            Err(error) => outage.tolerate(error).await,
+        }
+    };
     let mut next = 0;
     while !context.is_stopped() {
         let count = random.u64(1..=FEED_BATCH_MAX.into());
@@ -37,7 +43,11 @@ pub(crate) async fn feed(context: ClientContext, mut random: fastrand::Rng) -> u
             ..Default::default()
         };
         let records: Vec<OutgoingRecord> = (next..next + count).map(record).collect();
-        producer.send(INPUT_TOPIC, 0, &records).await.unwrap();
+        // The batch keeps its sequence number until it is acknowledged, so sending it again writes no duplicate.
+        let outage = Outage::new();
+        while let Err(error) = producer.send(INPUT_TOPIC, 0, &records).await {
+            outage.tolerate(error).await;
+        }
         next += count;
         for _ in 0..random.u32(1..6) {
             backoff().await;
