@@ -6,7 +6,6 @@ use std::process::{Command, ExitCode};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
@@ -37,7 +36,7 @@ pub fn run(input: ConfigInput) -> ExitCode {
     };
     logging::init(&source.startup_value("ottla.log.level"), &source.startup_value("ottla.log.format"));
     warnings.iter().for_each(|warning| warn!("{warning}"));
-    raise_open_file_limit();
+    platform::raise_open_file_limit();
     let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -73,20 +72,13 @@ enum ExitReason {
 fn restart() -> std::io::Error {
     // Prefer the binary's real path, because executing `/proc/self/exe` changes the process name. Fall back to
     // `/proc/self/exe` if that path is gone, as it is after an upgrade has replaced the binary.
-    let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
+    let program = std::env::current_exe().ok().filter(|path| path.exists()).or_else(|| platform::proc_path("self/exe"));
+    let Some(program) = program else { return std::io::ErrorKind::NotFound.into() };
     let mut arguments = std::env::args_os();
     Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec()
 }
 
-/// Raises the open file limit to its maximum, as the JVM does. The usual default is 1,024, and every connection and
-/// log needs a descriptor.
-fn raise_open_file_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    // Ignore a failure. If the broker later runs out of descriptors, that error explains the remedy.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
-}
-
-fn runtime() -> std::io::Result<Runtime> {
+pub(crate) fn runtime() -> std::io::Result<Runtime> {
     // Counts the processors that the cgroup's quota allows.
     let processors = available_parallelism().map_or(1, |count| count.get());
     tokio::runtime::Builder::new_multi_thread()

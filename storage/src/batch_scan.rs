@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use bytes::Bytes;
 use protocol::records::{Batch, CRC_START, HEADER_LEN, batches};
 
-use crate::disk::zero_copy::{file_location, read_nowait};
+use crate::disk::zero_copy::file_location;
 use crate::segment::header::OffsetOrder;
 
 const BLOCK_BYTES: usize = 64 << 10;
@@ -46,7 +46,7 @@ pub fn scan_batches(chunks: &[Bytes], may_block: bool) -> Vec<ScannedBatch> {
             Some(location) => {
                 let read = |block: &mut [u8], offset: usize| match may_block {
                     true => location.file.read_exact_at(block, location.position + offset as u64),
-                    false => read_nowait(&location.file, block, location.position + offset as u64),
+                    false => platform::read_cached(&location.file, block, location.position + offset as u64),
                 };
                 let mut reader = BlockReader::new(read, bytes.len());
                 while let Some((header, size_bytes)) = reader.next_intact_batch() {

@@ -47,7 +47,7 @@ pub use disk::fail_stop::{LogDirState, OfflineReason};
 pub use disk::in_flight::{PendingOperation, slowest_disk_operation};
 pub use disk::syncfs::FileSystem;
 pub use disk::zero_copy::{FileLocation, file_location};
-pub use disk::{Disk, DiskFile, OsDisk};
+pub use disk::{Disk, DiskFile, OsDisk, disable_flushes};
 pub use error::{AppendError, ReadError, RecordError, StorageError};
 pub use journal::{CheckpointScope, Journal};
 pub use log::cleaner::{CompactionBacklog, CompactionLimits, CompactionStats, Throttler};

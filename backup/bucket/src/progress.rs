@@ -1,6 +1,7 @@
 //! Ends requests that have stalled. A fixed deadline would also end every large transfer on a slow link.
 
 use std::io::{self, IoSlice};
+use std::os::fd::AsFd;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -46,7 +47,7 @@ pub(crate) struct MeteredSocket(TcpStream);
 impl MeteredSocket {
     pub(crate) fn new(stream: TcpStream) -> MeteredSocket {
         // Without the option, progress is only seen in larger steps.
-        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_MAX_BYTES);
+        platform::limit_unsent(stream.as_fd(), UNSENT_MAX_BYTES);
         MeteredSocket(stream)
     }
 }

@@ -123,12 +123,6 @@ impl MemoryShares {
     }
 }
 
-/// The machine's physical memory.
-pub(super) fn machine_bytes() -> u64 {
-    let machine = rustix::system::sysinfo();
-    machine.totalram.saturating_mul(machine.mem_unit.into())
-}
-
 /// Returns the memory limit: the configured value, or else the cgroup limit, or else the default.
 pub(crate) fn memory_bytes(configured: Option<u64>, cgroup: Option<u64>) -> u64 {
     configured.or(cgroup).unwrap_or(DEFAULT_MEMORY_BYTES).max(MIN_MEMORY_BYTES)

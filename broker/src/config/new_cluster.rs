@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use client::health::is_loopback_host as is_loopback;
 use raft::{InitialQuorum, MemberAddress};
 
-use super::node_identity::{hostname, is_local, is_same_host_name, is_wildcard, resolve_host};
+use super::node_identity::{is_local, is_same_host_name, is_wildcard, resolve_host};
 use super::resolved::broker_config::BrokerConfig;
 use super::sources::quorum_settings::{BOOTSTRAP_SERVERS_KEY, VOTERS_KEY, parse_node};
 use super::sources::roles::Roles;
@@ -57,7 +57,7 @@ impl ConfigSource {
         }
         let has_several_nodes = ips.iter().any(|ip| *ip != ips[0]) && !ips.iter().all(is_own);
         let is_own_name = advertised.iter().chain(&bound).any(|own| own.host.eq_ignore_ascii_case(&entry.host))
-            || is_same_host_name(&entry.host, &hostname());
+            || is_same_host_name(&entry.host, &platform::hostname());
         // No other machine could reach this node's controller listener, or replicate from it.
         let is_isolated = match bound_ips {
             Some(_) => ips.first() == Some(&Ipv4Addr::LOCALHOST.into()),

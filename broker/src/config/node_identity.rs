@@ -14,11 +14,11 @@ use super::resolved::membership::Membership;
 use super::sources::quorum_settings::{DEFAULT_CLIENT_PORT, DEFAULT_CONTROLLER_PORT, VOTERS_KEY, parse_node};
 use super::sources::roles::Roles;
 use super::sources::setting::{Origin, Setting};
+use platform::hostname;
+
 use super::sources::static_config::{ConfigSource, UnlistedEndpoint};
 use super::values::listeners::{self, Listener};
 
-/// Holds the host name of the machine, container or pod.
-const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
 /// The maximum size of `meta.properties`, the file that stores the node id.
 const MAX_META_FILE_BYTES: u64 = 64 << 10;
 
@@ -239,10 +239,6 @@ fn own_address(membership: &Membership, hostname: &str) -> Option<String> {
     let routed = membership.nodes.iter().flat_map(|node| resolve_host(&node.host)).filter_map(route_to);
     let named = std::iter::once(hostname).flat_map(resolve_host);
     routed.chain(named).find(|address| !address.is_loopback()).map(|address| address.to_string())
-}
-
-pub(super) fn hostname() -> String {
-    std::fs::read_to_string(HOSTNAME_FILE).unwrap_or_default().trim().to_owned()
 }
 
 pub(super) fn resolve_host(host: &str) -> Vec<IpAddr> {

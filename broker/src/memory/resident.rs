@@ -72,7 +72,7 @@ impl ResidentMemory {
 }
 
 fn anonymous_bytes() -> Option<usize> {
-    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let statm = platform::read_proc("self/statm")?;
     let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().ok());
     let (resident, file_backed) = (pages.next()??, pages.next()??);
     Some(resident.saturating_sub(file_backed) * rustix::param::page_size())

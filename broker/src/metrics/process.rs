@@ -10,7 +10,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Writes the metrics read from `/proc`, or nothing on systems without it.
 pub(super) fn write(out: &mut Exposition<'_>) {
-    if let Ok(stat) = fs::read_to_string("/proc/self/stat") {
+    if let Some(stat) = platform::read_proc("self/stat") {
         // Start after the last `)`, at field 3. Field 2 is the parenthesized command name, which may contain any
         // character, including spaces.
         let fields: Vec<f64> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().map(number).collect();
@@ -30,18 +30,18 @@ pub(super) fn write(out: &mut Exposition<'_>) {
     if let Some(bytes) = resident_bytes() {
         out.single("process_resident_memory_bytes", Gauge, "Resident memory size, in bytes.", bytes);
     }
-    if let Ok(entries) = fs::read_dir("/proc/self/fd") {
+    if let Some(Ok(entries)) = platform::proc_path("self/fd").map(fs::read_dir) {
         // Exclude the descriptor used to list the directory.
         out.single("process_open_fds", Gauge, "Open file descriptors.", entries.count().saturating_sub(1));
     }
-    if let Some(limit) = read_proc_value("/proc/self/limits", "Max open files") {
+    if let Some(limit) = read_proc_value("self/limits", "Max open files") {
         out.single("process_max_fds", Gauge, "Maximum number of open file descriptors.", limit);
     }
     for (name, key) in [
         ("kafka_server_kafkaserver_linux_disk_read_bytes", "read_bytes:"),
         ("kafka_server_kafkaserver_linux_disk_write_bytes", "write_bytes:"),
     ] {
-        if let Some(bytes) = read_proc_value("/proc/self/io", key) {
+        if let Some(bytes) = read_proc_value("self/io", key) {
             out.single(name, Gauge, "Bytes that this process read from or wrote to disk.", bytes);
         }
     }
@@ -49,18 +49,18 @@ pub(super) fn write(out: &mut Exposition<'_>) {
 
 /// Returns the resident set size.
 pub(crate) fn resident_bytes() -> Option<u64> {
-    Some(read_proc_value("/proc/self/status", "VmRSS:")? * 1024)
+    Some(read_proc_value("self/status", "VmRSS:")? * 1024)
 }
 
 /// Returns the number that follows `key` at the start of a line.
-fn read_proc_value(path: &str, key: &str) -> Option<u64> {
-    let text = fs::read_to_string(path).ok()?;
+fn read_proc_value(name: &str, key: &str) -> Option<u64> {
+    let text = platform::read_proc(name)?;
     let line = text.lines().find_map(|line| line.strip_prefix(key))?;
     line.split_whitespace().next()?.parse().ok()
 }
 
 fn boot_seconds() -> f64 {
-    read_proc_value("/proc/stat", "btime").unwrap_or_default() as f64
+    read_proc_value("stat", "btime").unwrap_or_default() as f64
 }
 
 fn number(text: &str) -> f64 {

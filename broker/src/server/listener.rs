@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,10 +79,9 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
         socket.set_only_v6(true)?;
     }
     if address.ip().is_loopback() {
-        // Use Reno congestion control, which every Linux kernel has. Loopback has no congestion, yet BBR sets a pacing
-        // timer per packet, and those timers are a third of the cost of serving many consumers. Set Reno before
-        // listening, because a connection that has started pacing keeps doing so.
-        let _ = socket.set_tcp_congestion(b"reno");
+        // Loopback has no congestion, yet BBR sets a pacing timer per packet, and those timers are a third of the cost of
+        // serving many consumers. This comes before listening, because a connection that has started pacing keeps doing so.
+        platform::disable_pacing(socket.as_fd());
     }
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
@@ -151,7 +151,7 @@ async fn accept(
         CONNECTION_STATS.accepted.add(1);
         let socket = socket2::SockRef::from(&stream);
         let _ = socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
-        let _ = socket.set_tcp_notsent_lowat(unsent_max_bytes(&broker.config()));
+        platform::limit_unsent(stream.as_fd(), unsent_max_bytes(&broker.config()));
         let broker = Arc::clone(&broker);
         let authenticator = Arc::clone(&authenticator);
         let stop = stop.clone();

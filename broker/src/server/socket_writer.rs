@@ -2,16 +2,12 @@
 
 use std::collections::VecDeque;
 use std::future::{Future, ready};
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io::{self, IoSlice};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use rustix::fs::sendfile;
-use rustix::io::{ReadWriteFlags, preadv2};
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
-use socket2::SockRef;
 use storage::{FileLocation, file_location};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
@@ -74,12 +70,10 @@ impl WriteHalf for OwnedWriteHalf {
                 let stream: &TcpStream = (*self).as_ref();
                 stream.async_io(Interest::WRITABLE, || send_part(stream, &part, length)).await
             }
-            // A file chunk follows. MSG_MORE lets the preceding bytes share a packet with it.
+            // A file chunk follows. The preceding bytes may share a packet with it.
             Some(_) => {
                 let stream: &TcpStream = (*self).as_ref();
-                let flags = SendFlags::MORE | SendFlags::NOSIGNAL;
-                let send = || sendmsg(stream, memory, &mut SendAncillaryBuffer::default(), flags);
-                stream.async_io(Interest::WRITABLE, || Ok(send()?)).await
+                stream.async_io(Interest::WRITABLE, || platform::send_with_more(stream.as_fd(), memory)).await
             }
         }
     }
@@ -87,12 +81,12 @@ impl WriteHalf for OwnedWriteHalf {
     async fn send_separately(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         let (stream, slices): (&TcpStream, _) =
             ((*self).as_ref(), [IoSlice::new(chunks.front().map_or(&[], |chunk| chunk))]);
-        stream.async_io(Interest::WRITABLE, || send_to_end_of_record(stream, &slices)).await
+        stream.async_io(Interest::WRITABLE, || platform::send_separately(stream.as_fd(), &slices)).await
     }
 
     fn limit_unsent(&self, bytes: u32) {
         let stream: &TcpStream = self.as_ref();
-        let _ = SockRef::from(stream).set_tcp_notsent_lowat(bytes);
+        platform::limit_unsent(stream.as_fd(), bytes);
     }
 }
 
@@ -118,15 +112,10 @@ impl<S: WriteHalf + Send> WriteHalf for CountedSocket<S> {
     }
 }
 
-pub(super) fn send_to_end_of_record(socket: &TcpStream, slices: &[IoSlice<'_>]) -> io::Result<usize> {
-    Ok(sendmsg(socket, slices, &mut SendAncillaryBuffer::default(), SendFlags::EOR | SendFlags::NOSIGNAL)?)
-}
-
 /// Reads the start of a file part into `buffer`. The data is normally still in the page cache; otherwise the
 /// read moves to a blocking thread.
 pub(super) async fn read_file_part(part: FileLocation, mut buffer: Box<[u8]>, length: usize) -> io::Result<Box<[u8]>> {
-    let into = &mut [IoSliceMut::new(&mut buffer[..length])];
-    if preadv2(&*part.file, into, part.position, ReadWriteFlags::NOWAIT) == Ok(length) {
+    if platform::read_cached(&part.file, &mut buffer[..length], part.position).is_ok() {
         return Ok(buffer);
     }
     let reading = spawn_blocking(move || {
@@ -137,12 +126,10 @@ pub(super) async fn read_file_part(part: FileLocation, mut buffer: Box<[u8]>, le
 }
 
 fn send_part(socket: impl AsFd, part: &FileLocation, length: usize) -> io::Result<usize> {
-    let mut position = part.position;
-    match sendfile(socket, &*part.file, Some(&mut position), length) {
+    match platform::send_file(socket.as_fd(), &part.file, part.position, length) {
         // The file is shorter than the log expects.
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
-        Ok(sent) => Ok(sent),
-        Err(error) => Err(error.into()).inspect_err(|error| part.report_send_error(error)),
+        sent => sent.inspect_err(|error| part.report_send_error(error)),
     }
 }
 

@@ -1,15 +1,14 @@
 //! A TLS stream after the handshake.
 
 use std::io::{self, IoSlice};
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use security::TlsSession;
-use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::socket_writer::send_to_end_of_record;
 use super::tls_read_buffer::TlsReadBuffer;
 
 /// The maximum plaintext encrypted at a time. No more is accepted until that piece has been sent.
@@ -80,7 +79,10 @@ impl TlsStream {
             ready!(self.socket.poll_write_ready(context))?;
             let mut slices = [IoSlice::new(&[]); MAX_RECORDS_PER_WRITE];
             let count = self.session.outgoing_slices(&mut slices);
-            match self.socket.try_io(Interest::WRITABLE, || send_to_end_of_record(&self.socket, &slices[..count])) {
+            match self
+                .socket
+                .try_io(Interest::WRITABLE, || platform::send_separately(self.socket.as_fd(), &slices[..count]))
+            {
                 Ok(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Ok(sent) => self.session.mark_sent(sent),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -91,7 +93,7 @@ impl TlsStream {
     }
 
     pub(super) fn limit_unsent(&self, bytes: u32) {
-        let _ = SockRef::from(&self.socket).set_tcp_notsent_lowat(bytes);
+        platform::limit_unsent(self.socket.as_fd(), bytes);
     }
 
     /// After a read, releases the scratch buffer and sends any TLS messages that the read produced.

@@ -78,11 +78,8 @@ pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
     }
     let own_pid = std::process::id();
     let mut stopped = 0;
-    for entry in std::fs::read_dir("/proc")?.flatten() {
-        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        // Skip a process whose command line is unreadable: it may have exited during the scan.
-        let Ok(cmdline) = std::fs::read(entry.path().join("cmdline")) else { continue };
-        if id != own_pid && is_broker(&cmdline) {
+    for (id, args) in platform::processes()? {
+        if id != own_pid && is_broker(&args) {
             let process = i32::try_from(id).ok().and_then(Pid::from_raw);
             stopped += usize::from(process.is_some_and(|process| kill_process(process, Signal::TERM).is_ok()));
         }
@@ -96,10 +93,9 @@ pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
     }
 }
 
-/// Returns whether a NUL-separated command line belongs to a broker. Options may precede a subcommand, so only the
+/// Returns whether a command line belongs to a broker. Options may precede a subcommand, so only the
 /// argument parser can distinguish a broker from a client tool.
-fn is_broker(cmdline: &[u8]) -> bool {
-    let args: Vec<String> = String::from_utf8_lossy(cmdline).split_terminator('\0').map(str::to_owned).collect();
+fn is_broker(args: &[String]) -> bool {
     let name = |arg: &String| {
         let name = arg.rsplit('/').next().unwrap_or_default();
         name.strip_suffix(".sh").unwrap_or(name).to_string()
@@ -107,12 +103,16 @@ fn is_broker(cmdline: &[u8]) -> bool {
     let first = args.first().map(name).unwrap_or_default();
     let second = args.get(1).map(String::as_str).unwrap_or_default();
     let is_server_start = matches!(second, "kafka-server-start" | "kafka-server-start.sh");
-    first == "kafka-server-start" || (first == "ottla" && (is_server_start || starts_broker(&args)))
+    first == "kafka-server-start" || (first == "ottla" && (is_server_start || starts_broker(args)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn is_broker(cmdline: &str) -> bool {
+        super::is_broker(&cmdline.split_terminator('\0').map(str::to_owned).collect::<Vec<_>>())
+    }
 
     #[test]
     fn daemon_flag_is_not_passed_to_the_background_process() {
@@ -134,17 +134,17 @@ mod tests {
         for cmdline in
             ["ottla\0", "/bin/ottla\0broker\0--set\0a=b\0", "bin/kafka-server-start.sh\0f\0", "ottla\0--config\0f\0"]
         {
-            assert!(is_broker(cmdline.as_bytes()), "{cmdline:?}");
+            assert!(is_broker(cmdline), "{cmdline:?}");
         }
         for cmdline in ["ottla\0topic\0list\0", "kafka-topics\0--list\0", "/bin/sh\0", "ottla\0kafka-server-stop\0", ""]
         {
-            assert!(!is_broker(cmdline.as_bytes()), "{cmdline:?}");
+            assert!(!is_broker(cmdline), "{cmdline:?}");
         }
     }
 
     #[test]
     fn leading_options_do_not_make_a_tool_a_broker() {
-        let cmdline = |args: &str| format!("ottla {args} ").replace(' ', "\0").into_bytes();
+        let cmdline = |args: &str| format!("ottla {args} ").replace(' ', "\0");
         for args in [
             "--bootstrap-server x consume t",
             "--bootstrap-server=x consume broker",

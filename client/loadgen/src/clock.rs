@@ -1,13 +1,9 @@
 //! The clock of a benchmark run, and a high-resolution timer.
 
-use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
-};
 use tokio::io::unix::AsyncFd;
 
 use crate::error::LoadError;
@@ -48,7 +44,8 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
 /// A timer with microsecond precision. Tokio's timer has a resolution of 1 ms, which can be longer than a whole produce
 /// request takes.
 pub(crate) struct Timer {
-    descriptor: AsyncFd<OwnedFd>,
+    /// `None` if the system has no such timer, so that Tokio's must do.
+    descriptor: Option<AsyncFd<OwnedFd>>,
     armed_for: u64,
 }
 
@@ -56,10 +53,8 @@ impl Timer {
     #[allow(deprecated, reason = "what replaces it is unsafe, for types that may close what they own; OwnedFd cannot")]
     pub(crate) fn new() -> Result<Timer, LoadError> {
         let os_error = |source| LoadError::System { operation: "failed to create a timer", source };
-        let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
-        let descriptor =
-            timerfd_create(TimerfdClockId::Monotonic, flags).map_err(|error| os_error(io::Error::from(error)))?;
-        Ok(Timer { descriptor: AsyncFd::new(descriptor).map_err(os_error)?, armed_for: u64::MAX })
+        let descriptor = platform::create_timer().and_then(|timer| timer.map(AsyncFd::new).transpose());
+        Ok(Timer { descriptor: descriptor.map_err(os_error)?, armed_for: u64::MAX })
     }
 
     /// Waits until the clock reaches `at`, or forever for `u64::MAX`. Cancel safe.
@@ -73,10 +68,15 @@ impl Timer {
                 self.armed_for = u64::MAX;
                 return;
             }
-            if self.armed_for != at && self.arm(at - now).is_ok() {
+            let delay = Duration::from_nanos(at - now);
+            let Some(descriptor) = &self.descriptor else {
+                tokio::time::sleep(delay).await;
+                continue;
+            };
+            if self.armed_for != at && platform::arm_timer(descriptor.as_fd(), delay).is_ok() {
                 self.armed_for = at;
             }
-            match self.descriptor.readable().await {
+            match descriptor.readable().await {
                 Ok(mut ready) => {
                     let mut count = [0; 8];
                     let read = ready.try_io(|fd| Ok(rustix::io::read(fd.get_ref(), &mut count)?));
@@ -85,17 +85,9 @@ impl Timer {
                     }
                 }
                 // Fall back to Tokio's coarser timer if the descriptor cannot be polled.
-                Err(_) => tokio::time::sleep(Duration::from_nanos(at - now)).await,
+                Err(_) => tokio::time::sleep(delay).await,
             }
         }
-    }
-
-    fn arm(&self, delay_ns: u64) -> io::Result<()> {
-        let value =
-            Timespec { tv_sec: (delay_ns / NANOS_PER_SECOND) as i64, tv_nsec: (delay_ns % NANOS_PER_SECOND) as _ };
-        let once = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: value };
-        timerfd_settime(&self.descriptor, TimerfdTimerFlags::empty(), &once)?;
-        Ok(())
     }
 }
 

@@ -5,8 +5,6 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use rustix::fs::{OFlags, fcntl_setfl};
-
 /// Direct reads need their position, length and memory aligned to the device's blocks, which are no larger than this.
 const ALIGNMENT: usize = 4096;
 
@@ -14,8 +12,7 @@ const ALIGNMENT: usize = 4096;
 /// direct I/O.
 pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     let file = File::open(path)?;
-    // Retry without `NOATIME` if the first call fails, because only a file's owner may set that flag.
-    if fcntl_setfl(&file, OFlags::DIRECT | OFlags::NOATIME).or_else(|_| fcntl_setfl(&file, OFlags::DIRECT)).is_err() {
+    if !platform::bypass_page_cache(&file) {
         return Ok(None);
     }
     let leading_bytes = (position % ALIGNMENT as u64) as usize;
@@ -43,9 +40,8 @@ pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::
 mod tests {
     use std::os::fd::AsFd;
 
-    use rustix::fs::{Advice, fadvise};
+    use platform::is_cached;
 
-    use crate::disk::cachestat::is_cached;
     use crate::disk::{Disk, OsDisk};
 
     #[test]
@@ -54,7 +50,7 @@ mod tests {
         let content: Vec<u8> = (0..20_000_u32).map(|number| (number % 251) as u8).collect();
         std::fs::write(file.path(), &content).unwrap();
         file.as_file().sync_all().unwrap();
-        fadvise(file.as_file(), 0, None, Advice::DontNeed).unwrap();
+        platform::evict(file.as_file());
         let was_cached = is_cached(file.as_fd(), &(0..1));
         for (position, length) in [(0, 4096), (1, 1), (4095, 8194), (19_990, 100), (20_000, 5), (30_000, 5)] {
             let mut buffer = vec![0; length];

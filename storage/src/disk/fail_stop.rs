@@ -157,6 +157,9 @@ impl Disk for FailStopDisk {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         self.disk.lock(path)
     }
+    fn ignores_case(&self, file: &Path) -> bool {
+        self.disk.ignores_case(file)
+    }
     fn boot_id(&self) -> Option<String> {
         self.disk.boot_id()
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Range;
 
 use bytes::Bytes;
-use memmap2::{Advice, Mmap, MmapOptions, MmapRaw};
+use memmap2::{Mmap, MmapOptions, MmapRaw};
 
 use super::bus_error::Protection;
 
@@ -16,12 +16,7 @@ pub(crate) fn map_range(file: &File, position: u64, length: usize) -> io::Result
         return Ok(Bytes::new());
     }
     let map = map(file, position, length)?;
-    match map.advise(Advice::PopulateRead) {
-        // Ignore `InvalidInput`: kernels before 5.14 lack `MADV_POPULATE_READ` and read the pages on first access
-        // instead.
-        Err(error) if error.kind() != io::ErrorKind::InvalidInput => return Err(error),
-        _ => {}
-    }
+    platform::populate(&map)?;
     Ok(Bytes::from_owner(MappedBytes(map)))
 }
 

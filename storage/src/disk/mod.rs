@@ -4,14 +4,11 @@
 //! data, tears writes and fails operations.
 
 mod bus_error;
-mod cachestat;
 mod direct_io;
 pub(crate) mod fail_stop;
 pub(crate) mod in_flight;
 pub(crate) mod mmap;
-mod page_in;
 pub(crate) mod syncfs;
-mod writeback;
 pub(crate) mod zero_copy;
 
 use std::fmt;
@@ -22,21 +19,28 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use rustix::fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_lock, fcntl_setfl, fdatasync, flock};
-use rustix::io::Errno;
+use rustix::fs::{FlockOperation, flock};
 
 use direct_io::read_direct;
 use in_flight::IN_FLIGHT;
 use syncfs::FileSystem;
-use writeback::write_back;
 
-/// The `statfs` types of the file systems on which Ottla's write-ahead journal does not help: tmpfs and ramfs, where a
-/// flush is free, and the copy-on-write Btrfs, ZFS and bcachefs, where an overwrite allocates new blocks.
-const NO_JOURNAL_FILE_SYSTEMS: [u32; 5] = [0x0102_1994, 0x8584_58F6, 0x9123_683E, 0x2FC1_2FC1, 0xCA45_1A4E];
+static ARE_FLUSHES_DISABLED: AtomicBool = AtomicBool::new(false);
+
+/// Makes [`OsDisk`] skip all flushes for the rest of this process. Its data then survives a kill, but no power loss, so this
+/// is only for a cluster that is deleted when it stops.
+pub fn disable_flushes() {
+    ARE_FLUSHES_DISABLED.store(true, Ordering::Relaxed);
+}
+
+/// Runs a flush, or work whose only purpose is to make one faster.
+fn unless_disabled(flush: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    if ARE_FLUSHES_DISABLED.load(Ordering::Relaxed) { Ok(()) } else { flush() }
+}
 
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
@@ -82,9 +86,13 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn mount_point(&self, _path: &Path) -> Option<PathBuf> {
         None
     }
+    /// Whether the existing `file` is also found by its name in upper case.
+    fn ignores_case(&self, _file: &Path) -> bool {
+        false
+    }
     /// Returns an ID that changes with each boot of the machine, or `None` if it is unavailable.
     fn boot_id(&self) -> Option<String> {
-        fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
+        platform::read_proc("sys/kernel/random/boot_id")
     }
 }
 
@@ -161,9 +169,7 @@ impl Disk for OsDisk {
         let path: Arc<Path> = path.into();
         let _tracked = IN_FLIGHT.track("opening", Arc::clone(&path), 0);
         let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(&path)?;
-        // Without `NOATIME`, a cached read could update the access time and block on the file system's journal. Only
-        // the file's owner may set this flag, so failure is ignored.
-        let _ = fcntl_setfl(&file, OFlags::NOATIME);
+        platform::skip_access_times(&file);
         Ok(Arc::new(OsFile { file: Arc::new(file), path, unflushed_bytes: AtomicU64::new(0) }))
     }
 
@@ -179,13 +185,13 @@ impl Disk for OsDisk {
         let file = self.open(path, true)?;
         if let Some(os_file) = file.os_file() {
             // Ignore failure: on a file system without direct I/O, the writes go through the page cache instead.
-            let _ = fcntl_setfl(&os_file, OFlags::DIRECT);
+            platform::bypass_page_cache(&os_file);
         }
         Ok(file)
     }
 
     fn benefits_from_journal(&self, dir: &Path) -> bool {
-        rustix::fs::statfs(dir).is_ok_and(|found| !NO_JOURNAL_FILE_SYSTEMS.contains(&(found.f_type as u32)))
+        platform::has_cheap_overwrites(dir)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -203,7 +209,8 @@ impl Disk for OsDisk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("flushing", path.into(), 0);
-        File::open(path)?.sync_all()
+        let dir = File::open(path)?;
+        unless_disabled(|| dir.sync_all())
     }
 
     fn open_file_system(&self, path: &Path) -> Option<Box<dyn FileSystem>> {
@@ -216,6 +223,10 @@ impl Disk for OsDisk {
         path.ancestors().take_while(|ancestor| device(ancestor) == device(&path)).last().map(Path::to_owned)
     }
 
+    fn ignores_case(&self, file: &Path) -> bool {
+        file.file_name().is_some_and(|name| file.with_file_name(name.to_ascii_uppercase()).exists())
+    }
+
     fn restrict_permissions(&self, path: &Path) {
         let restricted = |found: fs::Metadata| Permissions::from_mode(found.permissions().mode() & !0o007);
         // Ignore failure: the path may belong to another user, as a mounted volume often does.
@@ -225,14 +236,10 @@ impl Disk for OsDisk {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         flock(file.as_fd(), FlockOperation::NonBlockingLockExclusive)?;
-        // The `flock` above excludes every other opener, including this process. Java uses `fcntl` locks, so take one
-        // of those too, to exclude an Apache Kafka broker that is configured with the same directory. Closing any
-        // descriptor of the file releases the `fcntl` lock, so production code must not open the file twice.
-        match fcntl_lock(file.as_fd(), FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Box::new(file)),
-            Err(Errno::AGAIN | Errno::ACCESS) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(error) => Err(error.into()),
-        }
+        // The `flock` above excludes every other opener, including this process. This also excludes an Apache Kafka broker
+        // that is configured with the same directory, as long as production code does not open the file twice.
+        platform::exclude_fcntl_locks(&file)?;
+        Ok(Box::new(file))
     }
 }
 
@@ -247,14 +254,11 @@ impl DiskFile for OsFile {
     }
 
     fn identity(&self) -> Option<String> {
-        use rustix::fs::{AtFlags, StatxFlags, fstat, statx};
         // Prefer the birth time to the inode number: inode numbers are reused, and some file systems change them at
         // every mount.
-        match statx(self.file.as_fd(), "", AtFlags::EMPTY_PATH, StatxFlags::BTIME) {
-            Ok(found) if found.stx_mask & StatxFlags::BTIME.bits() != 0 && found.stx_btime.tv_sec > 0 => {
-                Some(format!("born {}.{:09}", found.stx_btime.tv_sec, found.stx_btime.tv_nsec))
-            }
-            _ => Some(format!("inode {}", fstat(self.file.as_fd()).ok()?.st_ino)),
+        match platform::birth_time(&self.file) {
+            Some((seconds, nanoseconds)) => Some(format!("born {seconds}.{nanoseconds:09}")),
+            None => Some(format!("inode {}", rustix::fs::fstat(&self.file).ok()?.st_ino)),
         }
     }
 
@@ -291,22 +295,18 @@ impl DiskFile for OsFile {
 
     fn write_back(&self, range: Range<u64>) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("flushing", Arc::clone(&self.path), range.end.saturating_sub(range.start));
-        write_back(self.file.as_fd(), range)
+        unless_disabled(|| platform::write_back(self.file.as_fd(), range))
     }
 
     fn sync(&self) -> io::Result<()> {
         let bytes = self.unflushed_bytes.swap(0, Ordering::Relaxed);
         let _tracked = IN_FLIGHT.track("flushing", Arc::clone(&self.path), bytes);
-        Ok(fdatasync(self.file.as_fd())?)
+        unless_disabled(|| platform::sync_data(&self.file))
     }
 
     fn reserve(&self, position: u64, length: u64) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("reserving space in", Arc::clone(&self.path), 0);
-        match fallocate(self.file.as_fd(), FallocateFlags::KEEP_SIZE, position, length) {
-            // Appends still work on a file system without preallocation.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
-            other => Ok(other?),
-        }
+        unless_disabled(|| platform::preallocate(&self.file, position, length))
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {

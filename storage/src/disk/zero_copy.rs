@@ -8,21 +8,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::ops::Range;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
-use rustix::fs::{Advice, fadvise};
-use rustix::io::{ReadWriteFlags, preadv2};
+use platform::{is_cached, page_in, read_cached};
 use rustix::process::{Resource, getrlimit};
 
 use super::DiskFile;
-use super::cachestat::is_cached;
 use super::mmap::FileMap;
-use super::page_in::page_in;
 use crate::mutex::lock;
 
 /// Bounds on the number of idle segment files that stay mapped and open, along with their indexes. Between these
@@ -97,8 +94,7 @@ impl SendMapping {
         let file = disk_file.os_file()?;
         let length = usize::try_from(size.max(1).next_multiple_of(MAPPING_STEP_BYTES)).ok()?;
         let map = FileMap::new(&file, length).ok()?;
-        // `Sequential` advice doubles the kernel's read-ahead.
-        let _ = fadvise(&file, 0, None, Advice::Sequential);
+        platform::expect_sequential_reads(&file);
         lock(&MAPPINGS).insert(map.address(), MappedRegion { length, file: Arc::clone(&file) });
         Some(Arc::new(SendMapping { map, disk_file, file, index: OnceLock::new() }))
     }
@@ -147,7 +143,7 @@ impl SendMapping {
     /// # Errors
     /// If the read would wait for the disk. Always fails on file systems without non-blocking reads.
     pub(crate) fn read_nowait(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
-        read_nowait(&self.file, buffer, position)
+        read_cached(&self.file, buffer, position)
     }
 
     /// Opens the segment's offset index with `open` and caches the file, unless it is cached already.
@@ -162,7 +158,7 @@ impl SendMapping {
 
     /// Like [`SendMapping::read_nowait`], for the index. Also fails if the index file is not cached.
     pub(crate) fn read_index_nowait(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
-        read_nowait(self.index.get().ok_or(io::ErrorKind::WouldBlock)?, buffer, position)
+        read_cached(self.index.get().ok_or(io::ErrorKind::WouldBlock)?, buffer, position)
     }
 
     /// Returns the mapped bytes of a range that the caller found to be in the page cache, or `None` if the file no
@@ -180,16 +176,8 @@ impl SendMapping {
         if let Some(length) = std::num::NonZeroU64::new(range.end.saturating_sub(range.start))
             && !is_cached(self.file.as_fd(), &next)
         {
-            let _ = fadvise(&self.file, range.start, Some(length), Advice::WillNeed);
+            platform::read_ahead(&self.file, range.start, length);
         }
-    }
-}
-
-pub(crate) fn read_nowait(file: &File, buffer: &mut [u8], position: u64) -> io::Result<()> {
-    let length = buffer.len();
-    match preadv2(file, &mut [IoSliceMut::new(buffer)], position, ReadWriteFlags::NOWAIT)? {
-        read if read == length => Ok(()),
-        _ => Err(io::ErrorKind::WouldBlock.into()),
     }
 }
 

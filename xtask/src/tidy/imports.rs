@@ -25,6 +25,7 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
+    CrateRules { name: "platform", dir: "platform", may_import: &[], forbidden: &["tokio"] },
     CrateRules { name: "state", dir: "state", may_import: &["protocol"], forbidden: NONDETERMINISM },
     CrateRules {
         name: "coordinators",
@@ -36,7 +37,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "storage",
         dir: "storage",
-        may_import: &["protocol", "deletion"],
+        may_import: &["platform", "protocol", "deletion"],
         forbidden: &["tokio", "std::net"],
     },
     CrateRules {
@@ -54,7 +55,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "raft",
         dir: "raft",
-        may_import: &["protocol", "storage", "state", "security", "cpu-limiter"],
+        may_import: &["platform", "protocol", "storage", "state", "security", "cpu-limiter"],
         forbidden: &[],
     },
     CrateRules { name: "http-client", dir: "security/http-client", may_import: &[], forbidden: &["tokio"] },
@@ -70,7 +71,12 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &["bucket", "deletion", "protocol", "state"],
         forbidden: &["std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    CrateRules { name: "bucket", dir: "backup/bucket", may_import: &["http-client", "security"], forbidden: &[] },
+    CrateRules {
+        name: "bucket",
+        dir: "backup/bucket",
+        may_import: &["http-client", "platform", "security"],
+        forbidden: &[],
+    },
     CrateRules { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
     CrateRules {
         name: "config-files",
@@ -123,7 +129,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "loadgen",
         dir: "client/loadgen",
-        may_import: &["protocol", "security", "client"],
+        may_import: &["platform", "protocol", "security", "client"],
         forbidden: &[],
     },
     CrateRules {
@@ -136,6 +142,7 @@ const CRATE_RULES: &[CrateRules] = &[
         name: "broker",
         dir: "broker",
         may_import: &[
+            "platform",
             "protocol",
             "state",
             "coordinators",
@@ -159,9 +166,17 @@ const CRATE_RULES: &[CrateRules] = &[
         forbidden: &[],
     },
     CrateRules {
+        name: "dev-cluster",
+        dir: "dev-cluster",
+        may_import: &["client", "platform", "protocol"],
+        forbidden: &[],
+    },
+    CrateRules {
         name: "cli",
         dir: "cli",
         may_import: &[
+            "dev-cluster",
+            "platform",
             "protocol",
             "raft",
             "security",

@@ -36,6 +36,7 @@ const LAYERS: &[&[&str]] = &[
     &["http"],
     &["start"],
     &["run"],
+    &["dev_node"],
     &["lib"],
 ];
 

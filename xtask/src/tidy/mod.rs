@@ -10,6 +10,7 @@ mod invariants;
 mod layers;
 mod links;
 mod manual;
+mod platform;
 mod rust_source;
 
 use crate::paths;
@@ -56,6 +57,7 @@ pub(crate) fn run() -> Result<(), String> {
             check_size(file, &source, &mut violations);
             imports::check_source(file, &source, &mut violations);
             deletions::check_source(file, &source, &mut violations);
+            platform::check_source(file, &source, &mut violations);
         }
     }
     violations.extend(links::check(&root, &files));

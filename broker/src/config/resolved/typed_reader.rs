@@ -172,7 +172,7 @@ impl TypedReader<'_> {
         let source = self.0.source();
         let shares = match source.get("ottla.memory.limit").is_some() || source.cgroup_bytes.is_some() {
             true => MemoryShares::limited(memory_bytes),
-            false => MemoryShares::unlimited(memory_limits::machine_bytes()),
+            false => MemoryShares::unlimited(platform::memory_bytes()),
         };
         Limits {
             shares,

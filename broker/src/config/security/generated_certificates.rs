@@ -82,11 +82,11 @@ impl GeneratedCertificates {
                 ca
             }
         };
-        let hostname = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let hostname = platform::hostname();
         let mut names: Vec<String> = Vec::new();
         // Containers on this machine reach the host as host.docker.internal.
         let standard_names =
-            ["localhost", "127.0.0.1", "::1", hostname.trim(), "host.docker.internal"].map(str::to_owned);
+            ["localhost", "127.0.0.1", "::1", hostname.as_str(), "host.docker.internal"].map(str::to_owned);
         for name in
             self.hosts.iter().cloned().chain(standard_names).chain(local_addresses().map(|address| address.to_string()))
         {
@@ -134,8 +134,8 @@ fn is_certificate_name(host: &str) -> bool {
 /// Returns this machine's addresses. The certificate needs them because the broker advertises the address that a
 /// client connected to.
 fn local_addresses() -> impl Iterator<Item = IpAddr> {
-    let read = |path| fs::read_to_string(path).unwrap_or_default();
-    let (routes, interfaces) = (read("/proc/net/fib_trie"), read("/proc/net/if_inet6"));
+    let read = |name| platform::read_proc(name).unwrap_or_default();
+    let (routes, interfaces) = (read("net/fib_trie"), read("net/if_inet6"));
     let ipv4: Vec<IpAddr> = ipv4(&routes).map(IpAddr::V4).collect();
     let ipv6: Vec<IpAddr> = ipv6(&interfaces).map(IpAddr::V6).collect();
     ipv4.into_iter().chain(ipv6)

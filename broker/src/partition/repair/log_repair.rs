@@ -29,7 +29,7 @@ pub(super) fn is_damage(error: &StorageError) -> bool {
     match error {
         StorageError::Corrupt { .. } => true,
         StorageError::Io { source, .. } => {
-            let codes = [Errno::IO, Errno::UCLEAN, Errno::BADMSG, Errno::ISDIR, Errno::NOTDIR];
+            let codes = [Errno::IO, platform::CORRUPT_FILE_SYSTEM, Errno::BADMSG, Errno::ISDIR, Errno::NOTDIR];
             matches!(source.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof)
                 || Errno::from_io_error(source).is_some_and(|errno| codes.contains(&errno))
         }

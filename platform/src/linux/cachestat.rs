@@ -25,7 +25,7 @@ struct Cachestat {
 
 /// Whether every page of a file range is in the page cache, including pages whose read is still in progress. Returns
 /// false if the kernel cannot tell, as on overlayfs.
-pub(crate) fn is_cached(file: BorrowedFd<'_>, range: &Range<u64>) -> bool {
+pub fn is_cached(file: BorrowedFd<'_>, range: &Range<u64>) -> bool {
     let page_bytes = rustix::param::page_size() as u64;
     let pages = range.end.div_ceil(page_bytes).saturating_sub(range.start / page_bytes);
     let range = CachestatRange { position: range.start, length: range.end.saturating_sub(range.start) };
@@ -44,8 +44,6 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, range: &Range<u64>) -> bool {
 mod tests {
     use std::os::fd::AsFd;
 
-    use rustix::fs::{Advice, fadvise};
-
     use super::*;
 
     #[test]
@@ -61,7 +59,7 @@ mod tests {
         }
         assert!(!is_cached(file.as_fd(), &(0..(1 << 20) + 1)), "the range is past the file end");
         file.sync_all().unwrap();
-        fadvise(file, 0, None, Advice::DontNeed).unwrap();
+        crate::evict(file);
         // Check an evicted range only if the eviction worked; an in-memory file system cannot evict pages.
         if !is_cached(file.as_fd(), &(0..1 << 20)) {
             assert!(!is_cached(file.as_fd(), &(5..6)));

@@ -8,7 +8,7 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 ///
 /// # Errors
 /// After an I/O error the unwritten data is lost, and no later call reports the error again.
-pub(crate) fn write_back(file: BorrowedFd<'_>, range: Range<u64>) -> io::Result<()> {
+pub fn write_back(file: BorrowedFd<'_>, range: Range<u64>) -> io::Result<()> {
     let (Ok(from), Ok(length)) = (range.start.try_into(), range.end.saturating_sub(range.start).try_into()) else {
         return Ok(());
     };

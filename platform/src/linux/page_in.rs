@@ -21,7 +21,7 @@ static DEV_NULL: LazyLock<Option<File>> = LazyLock::new(|| {
 /// The range is sent to `/dev/null`. The kernel treats that as a sequential read and reads ahead in large pages. That
 /// takes a fifth of the work of loading 4 KiB pages through a memory map or an advice call, and also makes the later
 /// send to the client cheaper.
-pub(crate) fn page_in(file: &File, range: Range<u64>) -> io::Result<bool> {
+pub fn page_in(file: &File, range: Range<u64>) -> io::Result<bool> {
     let Some(dev_null) = DEV_NULL.as_ref() else { return Ok(false) };
     let mut position = range.start;
     while position < range.end {
@@ -40,19 +40,18 @@ pub(crate) fn page_in(file: &File, range: Range<u64>) -> io::Result<bool> {
 mod tests {
     use std::io::Write;
 
-    use rustix::fs::{Advice, fadvise};
-
     use super::*;
-    use crate::disk::mmap::FileMap;
 
     #[test]
     fn evicted_pages_are_loaded_up_to_the_end_of_the_file() {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(&vec![7; 3_000_000]).unwrap();
         file.sync_all().unwrap();
-        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        crate::evict(&file);
         assert!(page_in(&file, 1000..2_000_000).unwrap());
-        assert!(FileMap::new(&file, 3_000_000).unwrap().is_resident(&(1000..2_000_000)));
+        let can_tell =
+            crate::read_cached(&file, &mut [0], 1000).map_err(|error| error.kind()) != Err(io::ErrorKind::Unsupported);
+        assert!(!can_tell || crate::read_cached(&file, &mut vec![0; 1_999_000], 1000).is_ok());
         assert_eq!(page_in(&file, 2_999_000..3_000_001).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 }
