@@ -178,7 +178,7 @@ fn remedy_for_code(code: ErrorCode) -> Option<&'static str> {
         }
         ErrorCode::TOPIC_ALREADY_EXISTS => "choose another name, or add --if-not-exists to keep the existing topic",
         ErrorCode::INVALID_TOPIC_EXCEPTION => {
-            "use 1 to 249 letters, digits, dots, underscores and hyphens; the names . and .. are not allowed"
+            "use 1 to 249 letters, digits, dots, underscores and hyphens; the names . and .. are not allowed, nor one that collides with another topic"
         }
         ErrorCode::INVALID_REPLICATION_FACTOR => {
             "the replication factor cannot exceed the number of brokers; lower --replication-factor, or omit it \

@@ -2,6 +2,7 @@
 
 use client::{Cluster, StartOffset, TopicPartition, list_offsets};
 use protocol::ErrorCode;
+use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use test_support::broker_process::BrokerProcess;
 use test_support::topics::{create_topic, now_ms};
 
@@ -86,4 +87,38 @@ async fn new_topics_obey_the_rules_and_the_brokers_own_are_exempt() {
     assert_refused(&broker, "topic create team.c", "ottla.topic.replication.factor.min=2");
     run(&broker, "group reset billing --topic team.a --to earliest").unwrap();
     run(&broker, "doctor").unwrap();
+}
+
+#[tokio::test]
+async fn topics_that_differ_only_in_case_collide_where_the_file_system_ignores_case() {
+    let mut broker = BrokerProcess::start(&[]);
+    for line in ["topic create Payments", "topic create payments", "topic delete payments"] {
+        run(&broker, line).unwrap();
+    }
+    assert!(broker.stop().success());
+    // The broker takes this for such a file system.
+    std::os::unix::fs::symlink(".lock", broker.data_dir().join(".LOCK")).unwrap();
+    let broker = broker.restart();
+    assert_refused(&broker, "topic create payments", "collides with existing topic: Payments");
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    assert_eq!(cluster.topic_or_create("PAYMENTS").await.unwrap_err().code(), Some(ErrorCode::INVALID_TOPIC_EXCEPTION));
+    let topic = |name: &str| CreatableTopic {
+        name: name.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest { topics: vec![topic("Orders"), topic("orders")], ..Default::default() };
+    let results = cluster.any().await.unwrap().send(&request).await.unwrap().topics;
+    let refused: Vec<_> =
+        results.iter().filter(|result| result.error_code.is_error()).map(|result| &result.name).collect();
+    assert_eq!(refused, ["orders"]);
+    assert_refused(&broker, "topic create __Consumer_offsets", "ignores case");
+    let create = async |name| {
+        let request = CreateTopicsRequest { topics: vec![topic(name)], ..Default::default() };
+        let connection = client::Connection::connect(&broker.address, "test").await.unwrap();
+        connection.send(&request).await.unwrap().topics[0].error_code
+    };
+    let codes: [_; 3] = tokio::join!(create("race"), create("Race"), create("RACE")).into();
+    assert_eq!(codes.iter().filter(|code| code.is_none()).count(), 1, "{codes:?}");
 }

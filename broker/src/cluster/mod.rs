@@ -4,6 +4,7 @@
 //! that the broker needs itself, and `declared_topics.rs` those for a topics file.
 
 mod address_claims;
+mod case_collisions;
 mod clock_check;
 mod controller_session;
 mod declared_topics;
@@ -99,6 +100,8 @@ pub(crate) struct Cluster {
     clock_problem: Mutex<Option<String>>,
     unconfirmed_claims: UnconfirmedClaims,
     write_gate: WriteGate,
+    /// Held while topics are created, if the file system ignores case.
+    creating_topics: tokio::sync::Mutex<()>,
     /// The broker that has claimed this standalone node for its cluster, and the node ID that this address has there.
     fenced_by: watch::Sender<Option<(IpAddr, i32)>>,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
@@ -137,6 +140,7 @@ impl Cluster {
             join_requests: JoinRequests::new(),
             unconfirmed_claims: UnconfirmedClaims::new(),
             write_gate: WriteGate::new(),
+            creating_topics: tokio::sync::Mutex::default(),
             fenced_by: watch::Sender::new(None),
             last_applied: Mutex::default(),
             applied_images: watch::Sender::new(image),
@@ -247,6 +251,10 @@ impl Cluster {
             let error = ApiError::new(ErrorCode::NOT_CONTROLLER, "The cluster is being restored. Try again later.");
             return Ok(CommandResult::Items(vec![Err(error); topics.len()]));
         }
+        let _creating = match self.exclude_case_collisions(&command).await {
+            Ok(creating) => creating,
+            Err(rejected) => return Ok(rejected),
+        };
         let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
             Ok(reserved) => reserved,
             Err(rejected) => return Ok(rejected),

@@ -40,6 +40,7 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
         }
         let permitted = context.check_create_topic(&name).map_err(|code| ApiError::new(code, "Authorization failed."));
         let validated = permitted.and_then(|()| validate(&context, topic, partitions)).and_then(|new| {
+            context.broker.cluster().check_case(&new.name, &valid)?;
             mutations.record(new.assignments.len())?;
             // Applying the metadata command checks the partition limit too. Checking it early avoids holding an
             // oversized request's replica assignments in memory until then.

@@ -10,6 +10,7 @@ use storage::dir_set::{DirSet, DirSetConfig, check_new_metadata_dir, was_used};
 use storage::{Disk, LogDir, OsDisk, StorageError};
 
 use super::BrokerError;
+use super::windows_drives::warn_if_on_windows_drive;
 use crate::cluster::new_id;
 use crate::config::{BrokerConfig, absolute_dir};
 
@@ -20,6 +21,7 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), BrokerError> {
     for (position, first) in all.iter().enumerate() {
         all[position + 1..].iter().try_for_each(|second| check_pair(first, second, paths))?;
     }
+    all.iter().for_each(|dir| warn_if_on_windows_drive(&real_path(dir)));
     if let Some(bucket) = config.backup.bucket.as_deref().and_then(bucket::directory_of) {
         all.iter().try_for_each(|dir| reject_nested_bucket(&bucket, dir))?;
     }

@@ -4,6 +4,7 @@ mod boot_id;
 mod data_loss;
 mod incarnations;
 mod journal_damage;
+mod name_claims;
 mod quarantine;
 mod relocation;
 mod retired_dirs;
@@ -40,6 +41,7 @@ use crate::mutex::lock;
 use crate::segment::mmap_budget::MapBudget;
 use crate::topic_partition::TopicPartition;
 
+use name_claims::NameClaims;
 pub use quarantine::DamagedCopy;
 pub(crate) use retired_dirs::aside_name;
 use truncations::Truncations;
@@ -72,6 +74,8 @@ pub struct LogDir {
     needs_recovery: Mutex<BTreeSet<TopicPartition>>,
     /// Held while deleted directories are removed.
     removing: Mutex<()>,
+    /// Only on a file system that ignores case.
+    name_claims: Option<NameClaims>,
     _lock: LockGuard,
 }
 
@@ -100,7 +104,7 @@ impl LogDir {
             std::io::ErrorKind::WouldBlock => StorageError::Locked { path: path.to_owned() },
             _ => StorageError::io("lock", &lock_path)(error),
         })?;
-        let marker = path.join(CLEAN_SHUTDOWN_FILE);
+        let (marker, ignores_case) = (path.join(CLEAN_SHUTDOWN_FILE), disk.ignores_case(&lock_path));
         let clean = read_file(&*disk, &marker).map_err(StorageError::io("read", &marker))?.is_some();
         let checkpoints = Checkpoints::open(&*disk, path)?;
         let inventory = Inventory::open(&*disk, path)?;
@@ -151,8 +155,10 @@ impl LogDir {
             journal_damage: Mutex::new(journal_damage),
             needs_recovery: Mutex::default(),
             removing: Mutex::new(()),
+            name_claims: ignores_case.then(NameClaims::default),
             _lock: LockGuard(lock),
         };
+        dir.claim_existing_names()?;
         dir.remove_deleted()?;
         dir.check_strays()?;
         if !clean {
@@ -268,6 +274,7 @@ impl LogDir {
         is_replicated: bool,
     ) -> Result<PartitionLog, StorageError> {
         self.check_journal()?;
+        self.claim_name(partition)?;
         let clean = self.clean && !self.needs_recovery().contains(partition);
         let opened = self.open_and_recover(partition, topic_id, config, clean, is_replicated);
         let mut needs_recovery = self.needs_recovery();

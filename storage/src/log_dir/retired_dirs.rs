@@ -59,6 +59,7 @@ impl LogDir {
             self.shared.inventory.mark_removed(&*self.shared.disk, log.partition());
             drop(self.rename_aside(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
         }
+        self.release_name(log.partition());
         Ok(())
     }
 
@@ -76,7 +77,9 @@ impl LogDir {
             self.shared.inventory.mark_removed(&*self.shared.disk, partition);
         }
         let suffix = if is_kept { STRAY_SUFFIX } else { DELETE_SUFFIX };
-        Ok(Some(self.rename_aside(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
+        let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
+        self.release_name(partition);
+        Ok(is_kept.then_some(aside))
     }
 
     /// Deletes stray directories (partition directories that were renamed because they belong to no topic) if they have
@@ -112,6 +115,7 @@ impl LogDir {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
         let renamed = self.path.join(aside_name(partition, suffix));
+        self.claim_name(partition)?;
         if !delay.is_zero() {
             // Register the delay before the rename. Otherwise a concurrent `remove_pending` could see the renamed
             // directory and remove it at once.

@@ -15,6 +15,7 @@ mod failed_fsync;
 mod follower_append;
 mod follower_power_loss;
 mod idle_files;
+mod ignored_case;
 mod journal;
 mod journal_power_loss;
 mod kafka_tools;
