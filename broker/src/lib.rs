@@ -14,6 +14,7 @@ pub mod config;
 mod context;
 mod conversion;
 mod coordinator;
+mod dev_node;
 mod disk_pool;
 mod dispatch;
 mod error;
@@ -43,7 +44,8 @@ mod start;
 mod startup_log_lines;
 mod telemetry;
 
-pub use healthcheck::healthcheck;
+pub use dev_node::run_dev_node;
+pub use healthcheck::{healthcheck, healthcheck_without_quorum};
 pub use memory::set_allocator_purge;
 pub use panics::abort_on_panic;
 pub use run::run;

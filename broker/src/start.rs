@@ -11,6 +11,7 @@ mod registration;
 mod restore;
 mod standalone_or_cluster;
 mod truncated_replicas;
+mod windows_drives;
 
 use std::future::{Future, pending};
 use std::io;
@@ -430,7 +431,6 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
 
 impl RunningBroker {
     /// The broker state that handlers use.
-    #[cfg(test)]
     pub(crate) fn broker(&self) -> &Arc<Broker> {
         &self.broker
     }

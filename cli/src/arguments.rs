@@ -7,6 +7,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use client::Acks;
+use dev_cluster::DevConfig;
 
 use crate::acl::AclCommand;
 use crate::backup::BackupCommand;
@@ -17,6 +18,8 @@ use crate::connection_settings::CONFIG_VARIABLE;
 use crate::connector::ConnectorArgs;
 use crate::consume::ConsumeArgs;
 use crate::convert::ConvertCommand;
+use crate::dev::DevArgs;
+use crate::dev::fault::FaultArgs;
 use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
 use crate::inspect_log::LogCommand;
@@ -59,9 +62,15 @@ pub enum Invocation {
         address: Option<String>,
         /// The broker's configuration file.
         config: Option<PathBuf>,
+        /// `key=value` overrides, as the broker has them.
+        set: Vec<String>,
+        /// Whether a member of a cluster passes once it listens.
+        is_quorum_optional: bool,
         /// Whether to print the result as JSON too.
         is_json: bool,
     },
+    /// Run a node of `ottla dev`.
+    DevNode,
     /// Run a native subcommand.
     Native(NativeInvocation),
     /// Run a Kafka-compatible tool.
@@ -112,6 +121,10 @@ pub(crate) enum NativeCommand {
     Schema(SchemaArgs),
     Snippet(SnippetArgs),
     Connector(ConnectorArgs),
+    Dev(DevConfig),
+    /// Remove the directory of `ottla dev` once that has exited.
+    DevCleanup(PathBuf),
+    Fault(FaultArgs),
 }
 
 /// Parses the command line of this process. Exits after printing help, or with code 2 after a usage error.
@@ -122,10 +135,18 @@ pub fn parse() -> Invocation {
 /// Like [`parse`], for these arguments, of which the first is the program's name.
 pub fn parse_from(arguments: Vec<OsString>) -> Invocation {
     let args: Vec<String> = arguments.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
-    if let [_, command, words @ ..] = &args[..]
-        && command == completion::NAMES_COMMAND
-    {
-        return Invocation::CompletionNames(words.to_vec());
+    match (args.get(1).map(String::as_str), &arguments[..]) {
+        (Some(completion::NAMES_COMMAND), _) => return Invocation::CompletionNames(args[2..].to_vec()),
+        (Some(dev_cluster::NODE_COMMAND), [_, _]) => return Invocation::DevNode,
+        (Some(dev_cluster::CLEANUP_COMMAND), [_, _, dir]) => {
+            let subcommand = NativeCommand::DevCleanup(dir.into());
+            return Invocation::Native(NativeInvocation { bootstrap: None, config: None, profile: None, subcommand });
+        }
+        // An empty shell variable there would otherwise make a CI job wait forever.
+        (Some("dev"), _) if args.iter().position(|arg| arg == "--") == Some(args.len() - 1) => {
+            CommandLine::command().error(ErrorKind::MissingRequiredArgument, "a command must follow --").exit()
+        }
+        _ => {}
     }
     if let Some(call) = kafka_tools::select(&args) {
         return match kafka_tools::launch_broker(&call) {
@@ -198,6 +219,13 @@ struct BrokerArgs {
 enum Command {
     /// Start a broker (the default command)
     Broker(BrokerArgs),
+    /// Run a temporary cluster for development and tests; it is not durable
+    ///
+    /// It prints its addresses as one line of JSON, flushes nothing, and deletes its data when it stops. It stops when the
+    /// command or the parent process exits.
+    Dev(DevArgs),
+    /// Make a cluster of `ottla dev` fail: add errors, delays and disconnects, stop nodes and move leaders
+    Fault(FaultArgs),
     /// Manage topics
     #[command(subcommand)]
     Topic(TopicCommand),
@@ -220,6 +248,9 @@ enum Command {
         /// The broker's server.properties file
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
+        /// Pass a member of a cluster once it listens, for orchestrators that start or resolve only healthy nodes
+        #[arg(long)]
+        without_quorum: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -299,48 +330,65 @@ enum ClusterCommand {
 }
 
 impl CommandLine {
+    /// Returns why the options do not fit the command, if they do not.
+    fn find_conflict(&self) -> Option<&'static str> {
+        let (has_bootstrap, has_file, has_profile) =
+            (self.bootstrap.is_some(), self.command_config.is_some(), self.profile.is_some());
+        let BrokerArgs { config, set, cluster, join } = &self.broker;
+        Some(match &self.command {
+            _ if self.list_kafka_tools || self.list_faces => return None,
+            None | Some(Command::Broker(_)) if has_bootstrap => {
+                "--bootstrap-server applies only to client commands; to set a broker's address, use --set listeners=…"
+            }
+            None | Some(Command::Broker(_)) if has_file => {
+                "--command-config applies only to client commands; to configure a broker, use --config"
+            }
+            None | Some(Command::Broker(_) | Command::Healthcheck { .. }) if has_profile => {
+                "--profile does not apply to the broker or its health check"
+            }
+            Some(Command::Healthcheck { without_quorum: true, .. }) if has_bootstrap => {
+                "--without-quorum cannot be used with --bootstrap-server"
+            }
+            None | Some(Command::Broker(_) | Command::Healthcheck { .. }) => return None,
+            _ if has_profile && has_file => "--profile cannot be used with --command-config",
+            _ if config.is_some() || !set.is_empty() || cluster.is_some() || join.is_some() => {
+                "--config, --set, --cluster and --join apply only to the broker; to configure a client command, use \
+                 --command-config"
+            }
+            Some(Command::Dev(_) | Command::Fault(_)) if has_bootstrap || has_file || has_profile => {
+                "--bootstrap-server, --command-config and --profile do not apply to dev or fault"
+            }
+            Some(Command::Produce(args)) if args.idempotent && args.acks != Acks::All => {
+                "--idempotent requires --acks all"
+            }
+            _ => return None,
+        })
+    }
+
     fn into_invocation(self, environment: &dyn Fn(&str) -> Option<String>) -> Result<Invocation, clap::Error> {
-        let conflict = |text: &str| Self::command().error(ErrorKind::ArgumentConflict, text);
+        if let Some(conflict) = self.find_conflict() {
+            return Err(Self::command().error(ErrorKind::ArgumentConflict, conflict));
+        }
         let CommandLine { broker: outer, bootstrap, command_config, profile, list_kafka_tools, list_faces, command } =
             self;
         let environment = |name| environment(name).filter(|value| !value.is_empty() && profile.is_none());
-        let address = bootstrap.clone().or_else(|| environment(BOOTSTRAP_VARIABLE));
+        let address = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
         if list_kafka_tools || list_faces {
             return Ok(Invocation::KafkaToolNames(kafka_tools::names().collect()));
         }
         let subcommand = match command.unwrap_or(Command::Broker(BrokerArgs::default())) {
-            Command::Broker(_) if bootstrap.is_some() => {
-                return Err(conflict(
-                    "--bootstrap-server applies only to client commands; to set a broker's address, use --set \
-                     listeners=…",
-                ));
+            Command::Broker(inner) => {
+                let (config, set) = outer.merge(inner);
+                return Ok(Invocation::Broker { config, set });
             }
-            Command::Broker(_) if command_config.is_some() => {
-                return Err(conflict(
-                    "--command-config applies only to client commands; to configure a broker, use --config",
-                ));
+            Command::Healthcheck { config, without_quorum: is_quorum_optional, output } => {
+                let (config, set) = outer.merge(BrokerArgs { config, ..BrokerArgs::default() });
+                let is_json = output.output == Format::Json;
+                return Ok(Invocation::Healthcheck { address, config, set, is_quorum_optional, is_json });
             }
-            Command::Broker(_) | Command::Healthcheck { .. } if profile.is_some() => {
-                return Err(conflict("--profile does not apply to the broker or its health check"));
-            }
-            _ if profile.is_some() && command_config.is_some() => {
-                return Err(conflict("--profile cannot be used with --command-config"));
-            }
-            Command::Broker(inner) => return Ok(outer.merge(inner)),
-            Command::Healthcheck { config, output } => {
-                let (config, is_json) = (config.or(outer.config), output.output == Format::Json);
-                return Ok(Invocation::Healthcheck { address, config, is_json });
-            }
-            _ if outer.config.is_some() || !outer.set.is_empty() || outer.cluster.is_some() || outer.join.is_some() => {
-                return Err(conflict(
-                    "--config, --set, --cluster and --join apply only to the broker; to configure a client command, use \
-                     --command-config",
-                ));
-            }
+            Command::Dev(args) => NativeCommand::Dev(args.into_config()),
+            Command::Fault(args) => NativeCommand::Fault(args),
             Command::Topic(subcommand) => NativeCommand::Topic(subcommand),
-            Command::Produce(args) if args.idempotent && args.acks != Acks::All => {
-                return Err(conflict("--idempotent requires --acks all"));
-            }
             Command::Produce(args) => NativeCommand::Produce(args),
             Command::Consume(args) => NativeCommand::Consume(args),
             Command::Replay(args) => NativeCommand::Replay(args),
@@ -379,12 +427,12 @@ impl ClusterArgs {
 }
 
 impl BrokerArgs {
-    /// Merges the options given before and after the `broker` subcommand.
-    fn merge(self, inner: BrokerArgs) -> Invocation {
+    /// Merges the options given before and after the subcommand into a file and settings.
+    fn merge(self, inner: BrokerArgs) -> (Option<PathBuf>, Vec<String>) {
         let cluster = inner.cluster.or(self.cluster).map(|nodes| format!("{CLUSTER_KEY}={nodes}"));
         let join = inner.join.or(self.join).map(|nodes| format!("{JOIN_KEY}={nodes}"));
         let set = cluster.into_iter().chain(join).chain(self.set).chain(inner.set).collect();
-        Invocation::Broker { config: inner.config.or(self.config), set }
+        (inner.config.or(self.config), set)
     }
 }
 
@@ -444,15 +492,18 @@ mod tests {
 
     #[test]
     fn every_command_with_a_result_can_print_json() {
-        let mut commands = vec![CommandLine::command()];
+        let mut root = CommandLine::command();
+        // Building passes global options on to the subcommands.
+        root.build();
+        let mut commands = vec![root];
         while let Some(command) = commands.pop() {
-            commands.extend(command.get_subcommands().cloned());
+            commands.extend(command.get_subcommands().filter(|child| child.get_name() != "help").cloned());
             let has_json = |argument: &clap::Arg| {
                 argument.get_short() == Some('o')
                     && argument.get_possible_values().iter().any(|value| value.matches("json", false))
             };
             let has_no_result =
-                command.has_subcommands() || ["broker", "completion", "reconcile"].contains(&command.get_name());
+                command.has_subcommands() || ["broker", "completion", "dev", "reconcile"].contains(&command.get_name());
             assert!(has_no_result || command.get_arguments().any(has_json), "{}", command.get_name());
         }
     }

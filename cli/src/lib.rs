@@ -36,6 +36,7 @@ mod connector;
 mod consume;
 mod convert;
 mod declaration_files;
+mod dev;
 mod doctor;
 mod error;
 mod examples;
@@ -103,6 +104,12 @@ pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting
     let resolve =
         || connection_settings::resolve(tool.bootstrap.as_deref(), tool.config.as_deref(), tool.profile.as_deref());
     let (outcome, bootstrap) = match &tool.subcommand {
+        NativeCommand::Dev(config) => return dev_cluster::run(config),
+        NativeCommand::DevCleanup(dir) => {
+            dev_cluster::clean_up_after_exit(dir);
+            return ExitCode::SUCCESS;
+        }
+        NativeCommand::Fault(args) => (dev::fault::run(args), String::new()),
         NativeCommand::Log(LogCommand::Dump(args)) => (inspect_log::dump(args), String::new()),
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
         NativeCommand::Cert(subcommand) => (cert::run(subcommand, settings), String::new()),
@@ -205,6 +212,9 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         | NativeCommand::Cert(_)
         | NativeCommand::Convert(_)
         | NativeCommand::Kubernetes(_)
+        | NativeCommand::Dev(_)
+        | NativeCommand::DevCleanup(_)
+        | NativeCommand::Fault(_)
         | NativeCommand::Recover(_) => Ok(()),
         NativeCommand::Schema(_) | NativeCommand::Snippet(_) | NativeCommand::Connector(_) => Ok(()),
     }

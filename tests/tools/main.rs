@@ -6,6 +6,7 @@ mod completion;
 mod connector;
 mod consume;
 mod convert;
+mod dev;
 mod doctor;
 mod every_tool;
 mod group;

@@ -42,6 +42,7 @@ pub(crate) use log_dirs::disk_stall::run_disk_watchdog;
 pub(crate) use log_dirs::local_dir::LocalDir;
 pub(crate) use maintenance::cleaner::{CLEANER_STATS, Cleaner};
 pub(crate) use maintenance::housekeeping::run_housekeeping;
+pub(crate) use maintenance::on_demand::{CleanupTask, clean_up_now};
 pub(crate) use maintenance::retention_defaults::{KnownDefaults, RetentionDefaults};
 pub(crate) use maintenance::total_retention::TotalRetention;
 pub(crate) use read::{

@@ -46,7 +46,7 @@ pub struct ConfigSource {
     /// The entries of the JAAS file.
     pub(in crate::config) jaas_entries: Arc<BTreeMap<String, Vec<JaasModule>>>,
     /// The names of settings that Ottla does not know. They appear in DescribeConfigs and have no other effect.
-    pub(in crate::config) unknown_keys: BTreeSet<String>,
+    pub(crate) unknown_keys: BTreeSet<String>,
     /// The topics listed in `create.topics`.
     pub(crate) initial_topics: Vec<InitialTopic>,
     /// The directory in which the metadata log was found. It is searched once, because the configuration is rebuilt
