@@ -21,5 +21,6 @@ WORKDIR /opt/kafka
 USER 1001:0
 EXPOSE 8080 8081 9092
 VOLUME /var/lib/kafka/data
+HEALTHCHECK --interval=5s --start-period=1h --retries=12 CMD ["/opt/ottla/healthcheck"]
 STOPSIGNAL SIGTERM
 CMD ["/opt/ottla/run"]

@@ -1,7 +1,7 @@
 //! The request context passed to handlers, and the outcomes that handlers return.
 
 use std::future::Future;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -169,6 +169,14 @@ impl ConnectionInfo {
     pub(crate) fn connected_endpoint(&self) -> (String, u16) {
         let address = || self.local.ip().to_canonical().to_string();
         (self.sni_name.get().cloned().unwrap_or_else(address), self.local.port())
+    }
+
+    /// Returns the endpoint on the host, if the client came from there through a published port. Rootless engines forward from
+    /// the container's own address. A client that names a host for TLS can reach that one.
+    fn forwarded_endpoint(&self, forwarders: &[IpAddr]) -> Option<(String, u16)> {
+        let (peer, local) = (self.peer.ip().to_canonical(), self.local.ip().to_canonical());
+        let is_forwarded = forwarders.contains(&peer) || !forwarders.is_empty() && peer == local && !peer.is_loopback();
+        (is_forwarded && self.sni_name.get().is_none()).then(|| ("localhost".to_owned(), self.local.port()))
     }
 
     /// Records the authenticated principal. It never changes for the life of the connection.
@@ -375,7 +383,9 @@ impl Context {
             // Use the current configuration, because advertised listeners can change at runtime.
             let config = broker.config();
             let listener = config.listeners.iter().find(|listener| listener.name == connection.listener.name);
-            let advertised = listener.and_then(|listener| listener.advertised.clone());
+            let advertised = listener.and_then(|listener| {
+                listener.advertised.clone().or_else(|| connection.forwarded_endpoint(&listener.port_forwarders))
+            });
             return Some(advertised.unwrap_or_else(|| connection.connected_endpoint()));
         }
         let image = broker.image();

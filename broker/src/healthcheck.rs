@@ -42,6 +42,15 @@ pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
     report(target.and_then(|(addresses, tls)| probe_any(&addresses, tls.as_ref())))
 }
 
+/// Like [`healthcheck`], but a member of a cluster passes once it listens. Docker Swarm resolves only the names of healthy
+/// containers, so members that waited for each other to become healthy would never start.
+pub fn healthcheck_without_quorum(input: &ConfigInput) -> ExitCode {
+    match ConfigSource::load(input).ok().and_then(|(source, _)| source.member_addresses()) {
+        Some(addresses) => report(connect_any(addresses)),
+        None => healthcheck(None, input),
+    }
+}
+
 fn report(outcome: Result<(), String>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -60,7 +69,7 @@ fn connect_any(mut addresses: Vec<SocketAddr>) -> Result<(), String> {
     use_loopback(&mut addresses);
     match addresses.iter().any(|address| TcpStream::connect_timeout(address, TIMEOUT).is_ok()) {
         true => Ok(()),
-        false => Err(format!("the controller is not listening on {addresses:?}")),
+        false => Err(format!("the node is not listening on {addresses:?}")),
     }
 }
 

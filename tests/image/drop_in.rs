@@ -1,7 +1,7 @@
 //! Runs the image with the typical environment variables and data directories of the four Kafka container images that
 //! it replaces.
 
-use crate::podman::{Container, ContainerSpec, image, start_ready};
+use crate::podman::{Container, ContainerSpec, Network, READY, image, start_ready};
 
 /// Variables that Kubernetes injects when the cluster has a Service named `kafka`.
 const SERVICE_LINKS: [(&str, &str); 6] = [
@@ -151,4 +151,55 @@ fn initdb_script_runs_before_the_broker() {
     let volume = format!("{}:/docker-entrypoint-initdb.d:ro", directory.path().display());
     let Some(container) = start_ready(&["--volume", &volume], &[], &[]) else { return };
     assert!(container.logs().0.starts_with("prepared\n"));
+}
+
+#[test]
+fn health_check_finds_the_broker_however_it_was_started() {
+    let Some(image) = image() else { return };
+    let health = |container: &Container| container.exec(&["/opt/ottla/healthcheck"]).0;
+    for script in [
+        "exec /opt/ottla/run",
+        "KAFKA_LISTENERS=PLAINTEXT://:9192 OTTLA_USERS=admin:long-enough-secret /etc/confluent/docker/run; exit",
+        "cd /tmp && echo listeners=PLAINTEXT://:1 > f && kafka-server-start.sh f --override listeners=PLAINTEXT://:9292",
+        "ottla --set listeners=PLAINTEXT://:9392 --set ottla.ready.lines=true",
+    ] {
+        let container = Container::run(image, &ContainerSpec { command: &["sh", "-c", script], ..Default::default() });
+        container.wait_for(READY);
+        assert_eq!(health(&container), Some(0), "{script}: {:?}", container.exec(&["/opt/ottla/healthcheck"]));
+    }
+    let idle =
+        |environment| Container::run(image, &ContainerSpec { options: &[], environment, command: &["sleep", "1000"] });
+    assert_eq!(health(&idle(&[])), Some(0), "a container for tools");
+    assert_eq!(health(&idle(&[("KAFKA_LISTENERS", "PLAINTEXT://:9092")])), Some(1), "before its start script");
+}
+
+#[test]
+fn member_without_a_quorum_passes_only_the_image_health_check() {
+    let environment = [("KAFKA_NODE_ID", "1"), ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@127.0.0.1:9093,2@127.0.0.2:9193")];
+    let Some(image) = image() else { return };
+    let container = Container::run(image, &ContainerSpec { environment: &environment, ..Default::default() });
+    container.sh("for _ in $(seq 300); do /opt/ottla/healthcheck && exit; sleep 0.1; done; exit 1");
+    assert_eq!(container.exec(&["ottla", "healthcheck"]).0, Some(1));
+}
+
+#[test]
+fn host_is_sent_to_localhost_and_other_containers_to_the_broker() {
+    let Some((image, network)) = image().and_then(|image| Some((image, Network::create()?))) else { return };
+    let addresses = [1, 2, 3].map(|number| network.address(number));
+    // A published port connects from the gateway. This network has none, so a container takes its place.
+    let script = "until grep -q '^eth0.00000000' /proc/net/route; do sleep 0.02; done; exec /opt/ottla/run";
+    let run = |address: &str, command| {
+        let options = ["--network", &network.name, "--ip", address];
+        Container::run(image, &ContainerSpec { options: &options, environment: &[], command })
+    };
+    let commands = [&["sh", "-c", script][..], &["sleep", "1000"], &["sleep", "1000"]];
+    let [broker, gateway, other] = [0, 1, 2].map(|index| run(&addresses[index], commands[index]));
+    let mut route = std::process::Command::new("nsenter");
+    route.args(["--net", "--target", &broker.pid().to_string(), "ip", "route", "add", "default", "via", &addresses[1]]);
+    assert!(route.status().unwrap().success());
+    broker.wait_for(READY);
+    let bootstrap = format!("{}:9092", addresses[0]);
+    let (_, out, err) = gateway.exec(&["kafka-broker-api-versions", "--bootstrap-server", &bootstrap]);
+    assert!(format!("{out}{err}").contains("localhost:9092"), "{out}{err}");
+    other.round_trip(&bootstrap);
 }

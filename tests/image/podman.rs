@@ -263,7 +263,8 @@ pub(crate) struct Network {
 impl Network {
     /// Creates a network, or skips the test if podman cannot.
     pub(crate) fn create() -> Option<Network> {
-        let name = format!("ottla-test-{}", std::process::id());
+        static NUMBER: AtomicUsize = AtomicUsize::new(0);
+        let name = format!("ottla-test-{}-{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
         let created = podman(&["network", "create", "--internal", "--disable-dns", &name]);
         if !created.status.success() {
             skip(Missing::Permission, format!("podman makes no network: {}", text(&created.stderr)));

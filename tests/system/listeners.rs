@@ -60,3 +60,22 @@ fn broker_raises_open_file_limit_to_hard_limit() {
     let limits_fields: Vec<&str> = line.split_whitespace().collect();
     assert_eq!(limits_fields[0], limits_fields[1], "{line}");
 }
+
+#[tokio::test]
+async fn clients_of_a_port_forwarder_are_sent_to_localhost() {
+    // Connections to any loopback address come from 127.0.0.1.
+    for (settings, expected) in [
+        (&["ottla.port.forwarders=192.0.2.1,127.0.0.1"][..], "localhost"),
+        (&["ottla.port.forwarders=192.0.2.1"], "127.0.0.2"),
+        (&["ottla.port.forwarders=127.0.0.1", "advertised.listeners=PLAINTEXT_HOST://kafka:9092"], "kafka"),
+        (&["ottla.port.forwarders=127.0.0.1", "listeners=PLAINTEXT_HOST://127.0.0.2:0"], "127.0.0.2"),
+    ] {
+        let broker = BrokerProcess::start(&[&["listeners=PLAINTEXT_HOST://:0"], settings].concat());
+        let connection = Connection::connect(&format!("127.0.0.2:{}", port(&broker.address)), "test").await.unwrap();
+        assert_eq!(
+            connection.send(&MetadataRequest::default()).await.unwrap().brokers[0].host,
+            expected,
+            "{settings:?}"
+        );
+    }
+}

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use state::cluster::Image;
 
+use super::node_identity::ClusterLayout;
 use super::resolved::broker_config::BrokerConfig;
 use super::security::peer_security::PeerSecurity;
 use super::security::resolver::SecurityResolver;
@@ -19,6 +20,14 @@ impl ConfigSource {
         }
         let config = self.clone().resolve_identity().ok()?.resolve(&Image::default(), -1).ok()?;
         config.membership.as_ref()?.listeners().first()?.addresses().ok()
+    }
+
+    /// The addresses of a client listener, if this node is a broker that needs other nodes to start.
+    pub(crate) fn member_addresses(&self) -> Option<Vec<SocketAddr>> {
+        let layout = self.layout(&self.resolve(&Image::default(), -1).ok()?);
+        let needs_others = !matches!(layout, ClusterLayout::Single | ClusterLayout::OnlyVoter);
+        let is_broker = self.running_roles() != Roles::Controller;
+        Some(self.health_check_listener(None).ok().filter(|_| needs_others && is_broker)?.0)
     }
 
     /// Returns the addresses and client security settings for a health check. Selects the listener with `port` if

@@ -9,6 +9,12 @@ use libdeflater::{CompressionLvl, Compressor};
 const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
+/// As in `docker/Dockerfile`, in nanoseconds. Failures do not count for the first hour, because a restore may take that long.
+const HEALTHCHECK: &str = "{\"Test\":[\"CMD\",\"/opt/ottla/healthcheck\"],\"Interval\":5000000000,\
+                           \"StartPeriod\":3600000000000,\"StartInterval\":500000000,\"Retries\":12}";
+/// Testcontainers' modules for Python and Node.js take an image's tag for a version of Confluent Platform, and start this one
+/// in KRaft mode.
+pub(crate) const TESTCONTAINERS_TAG: &str = "8.0.0";
 
 pub(crate) struct ImageMetadata {
     /// The Go and OCI architecture name: `amd64` or `arm64`.
@@ -22,7 +28,7 @@ pub(crate) struct ImageMetadata {
     pub(crate) mtime_s: u64,
 }
 
-/// Builds the archive from an uncompressed layer, tagged `ottla:VERSION` and `ottla:latest`.
+/// Builds the archive from an uncompressed layer, tagged `ottla:VERSION`, `ottla:latest` and for Testcontainers.
 ///
 /// # Errors
 /// Compression failed, or a path does not fit in a tar header.
@@ -87,6 +93,7 @@ fn config(metadata: &ImageMetadata, diff_id: &str) -> String {
          \"Env\":[\"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/kafka/bin\",\
          \"OTTLA_DEFAULTS=/opt/ottla/server.properties\"],\
          \"Cmd\":[\"/opt/ottla/run\"],\
+         \"Healthcheck\":{HEALTHCHECK},\
          \"Volumes\":{{\"/var/lib/kafka/data\":{{}}}},\
          \"WorkingDir\":\"/opt/kafka\",\
          \"StopSignal\":\"SIGTERM\",\
@@ -113,13 +120,17 @@ fn index(metadata: &ImageMetadata, manifest_digest: &str, manifest_bytes: usize)
             metadata.architecture
         )
     };
-    format!("{{\"schemaVersion\":2,\"manifests\":[{},{}]}}", entry(&metadata.version), entry("latest"))
+    format!("{{\"schemaVersion\":2,\"manifests\":[{}]}}", tags(metadata).map(entry).join(","))
+}
+
+fn tags(metadata: &ImageMetadata) -> [&str; 3] {
+    [&metadata.version, "latest", TESTCONTAINERS_TAG]
 }
 
 fn docker_manifest(metadata: &ImageMetadata, config_digest: &str, layer_digest: &str) -> String {
-    let version = &metadata.version;
+    let tags = tags(metadata).map(|tag| format!("\"ottla:{tag}\"")).join(",");
     format!(
-        "[{{\"Config\":\"blobs/sha256/{config_digest}\",\"RepoTags\":[\"ottla:{version}\",\"ottla:latest\"],\
+        "[{{\"Config\":\"blobs/sha256/{config_digest}\",\"RepoTags\":[{tags}],\
          \"Layers\":[\"blobs/sha256/{layer_digest}\"]}}]"
     )
 }

@@ -92,7 +92,8 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
         String,
         "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         "Maps listener names to security protocols, as `NAME:PROTOCOL`. The protocol is PLAINTEXT, SSL, \
-         SASL_PLAINTEXT or SASL_SSL. With the default map, names in `controller.listener.names` need no entry.",
+         SASL_PLAINTEXT or SASL_SSL. With the default map, `PLAINTEXT_HOST` and the names in `controller.listener.names` \
+         need no entry.",
     ),
     Key::broker(
         "listeners",

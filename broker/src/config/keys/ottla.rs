@@ -227,6 +227,15 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          only; it cannot be combined with `sasl.oauthbearer.jwks.endpoint.url`.",
     ),
     Key::broker(
+        "ottla.port.forwarders",
+        List,
+        "",
+        "The IP addresses from which a container engine forwards the host's clients. A single node without \
+         `advertised.listeners` advertises `localhost` to those clients, and to those at its own address. Outside \
+         Kubernetes, the image sets this to the container's gateway.",
+    )
+    .check(Check::Text(crate::config::values::listeners::check_ip_addresses, "list of IP addresses")),
+    Key::broker(
         "ottla.ready.lines",
         Boolean,
         "false",

@@ -43,11 +43,24 @@ pub(in crate::config) fn protocols(layers: &Layers) -> Result<BTreeMap<String, S
         .map_err(|problem| format!("{}: {problem}", source.name_with_origin(map_key)))?;
     if source.get(map_key).is_none() {
         listeners::add_controllers(&mut protocols, &source.controller_names());
+        // Files for the image confluent-local rely on this default.
+        protocols.insert("PLAINTEXT_HOST".into(), "PLAINTEXT".into());
     }
     Ok(protocols)
 }
 
 impl TypedReader<'_> {
+    /// Gives a single node's port forwarders to the listeners that `localhost` reaches too.
+    fn add_port_forwarders(&self, listeners: &mut [Listener]) {
+        if self.text("advertised.listeners").is_some_and(|text| !text.is_empty()) {
+            return;
+        }
+        let forwarders = self.list("ottla.port.forwarders");
+        for listener in listeners.iter_mut().filter(|listener| ["", "0.0.0.0"].contains(&listener.host.as_str())) {
+            listener.port_forwarders = forwarders.iter().filter_map(|address| address.parse().ok()).collect();
+        }
+    }
+
     /// Reads all listener and security settings. Errors are added to `problems`, each with its remedy.
     pub(super) fn network(&self, data_dir: &Path, problems: &mut Vec<String>) -> NetworkConfig {
         let problem_count = problems.len();
@@ -61,6 +74,9 @@ impl TypedReader<'_> {
         let security = SecurityConfig::read(self.0, to_secure, data_dir, problems);
         let is_security_resolved = problems.len() == problem_count;
         let membership = or_report(self.membership(controller_listeners, is_security_resolved), problems);
+        if membership.is_none() {
+            self.add_port_forwarders(&mut listeners);
+        }
         let http = if self.0.source().running_roles() == Roles::Controller {
             let quorum_listener = membership.as_ref().and_then(|membership| membership.listeners().into_iter().next());
             [or_report(self.http(HEALTH_SERVICE, quorum_listener.as_ref()), problems), None]

@@ -27,6 +27,8 @@ pub(crate) struct Listener {
     pub(crate) port: u16,
     /// The advertised address. If `None`, the broker advertises to each client the address that it connected to.
     pub(crate) advertised: Option<(String, u16)>,
+    /// The addresses whose clients are sent to `localhost` (`ottla.port.forwarders`).
+    pub(crate) port_forwarders: Vec<IpAddr>,
     /// The TLS and SASL settings.
     pub(crate) security: Arc<ListenerSecurity>,
     /// Whether another listener uses the same port in the other address family. If so, this listener binds only its
@@ -46,7 +48,7 @@ impl fmt::Display for Listener {
 impl Listener {
     pub(crate) fn new(name: &str, host: &str, port: u16) -> Listener {
         let (name, host, security) = (name.into(), host.into(), Arc::default());
-        Listener { name, host, port, advertised: None, security, shares_port: false }
+        Listener { name, host, port, advertised: None, port_forwarders: Vec::new(), security, shares_port: false }
     }
 
     /// Returns the addresses to bind, IPv4 first. A wildcard host and `localhost` yield one address per family, and
@@ -184,6 +186,12 @@ pub(in crate::config) fn add_controllers(protocols: &mut BTreeMap<String, String
     for name in controllers {
         protocols.entry(name.to_uppercase()).or_insert_with(|| "PLAINTEXT".into());
     }
+}
+
+/// Checks a list of IP addresses.
+pub(crate) fn check_ip_addresses(text: &str) -> Result<(), String> {
+    let invalid = entries(text).find(|entry| entry.parse::<IpAddr>().is_err());
+    invalid.map_or(Ok(()), |entry| Err(format!("{entry} is not an IP address")))
 }
 
 /// Derives `listeners` from `advertised.listeners` as Apache Kafka's container image does: the same names and ports, on

@@ -1,0 +1,15 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { env } from "node:process";
+import { KafkaContainer } from "@testcontainers/kafka";
+
+const container = new KafkaContainer("ottla:8.0.0");
+if (env.START) {
+  const kafka = await container.start();
+  execFileSync("sh", ["-c", env.ROUND_TRIP, `${kafka.getHost()}:${kafka.getMappedPort(9093)}`], { stdio: "inherit" });
+  await kafka.stop();
+} else {
+  await container.beforeContainerCreated();
+  // With ZooKeeper, the module would wait for a port that the image never opens.
+  assert.equal(container.environment.KAFKA_PROCESS_ROLES, "broker,controller");
+}
