@@ -37,11 +37,13 @@ fn unpack(archive: &str) -> PathBuf {
 struct EmulatedImage {
     emulator: String,
     root: PathBuf,
+    page_bytes: usize,
 }
 
 impl EmulatedImage {
     fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.emulator);
+        command.env("QEMU_PAGESIZE", self.page_bytes.to_string());
         command.arg(self.root.join("usr/bin").join(args[0])).args(&args[1..]).stdin(Stdio::null());
         command
     }
@@ -79,7 +81,7 @@ fn foreign_programs_run_in_an_emulator() {
     if Command::new(&emulator).arg("--version").stdout(Stdio::null()).status().is_err() {
         return skip(Missing::Program, format!("{emulator} is not installed"));
     }
-    let image = EmulatedImage { emulator, root };
+    let mut image = EmulatedImage { emulator, root, page_bytes: 4 << 10 };
     assert_eq!(image.run(&["busybox", "echo", "it runs"], None), "it runs\n");
     assert_eq!(image.run(&["bash", "-c", "echo it runs, too"], None), "it runs, too\n");
     for tool in image.run(&["ottla", "--list-faces"], None).split_whitespace() {
@@ -89,7 +91,11 @@ fn foreign_programs_run_in_an_emulator() {
             "{tool}"
         );
     }
-    assert_round_trip(&image);
+    // A Raspberry Pi 5 has pages of 16 KiB, and some servers of 64 KiB.
+    for page_kib in if image.emulator.contains("aarch64") { &[4, 16, 64][..] } else { &[4] } {
+        image.page_bytes = page_kib << 10;
+        assert_round_trip(&image);
+    }
 }
 
 /// Checks that the emulated broker can produce and consume a record.
