@@ -4,7 +4,7 @@
 //! required for a change, `image` builds the container image and `crash` runs long crash tests. [`main`] lists all
 //! commands.
 //!
-//! The crate uses only std and libraries for gzip, tar and SHA-256, so that it compiles in seconds. It must not depend
+//! The crate uses only std and a few libraries for file formats, so that it compiles in seconds. It must not depend
 //! on the crates that it checks.
 
 mod crash;
@@ -15,6 +15,7 @@ mod oracle;
 mod paths;
 mod perf_gate;
 mod process;
+mod release;
 mod simulate;
 mod test;
 mod tidy;
@@ -29,12 +30,14 @@ usage: cargo xtask <command>
   test --changed[=COMMIT]             run the checks for what differs from COMMIT, by default HEAD
   test --list                         list the checks, and why some run only with --long
   tidy                                check imports, file sizes, names and links
-  dist [--target x86_64|aarch64]      build a .tar.gz and a .deb in target/dist
+  dist [--target x86_64|aarch64]      build a .tar.gz, a .deb, a wheel and an npm package in target/dist
        [--binary FILE] [--out DIR]    package an existing binary; write to another directory
   image [--target x86_64|aarch64]     build the container image as a tar archive
   image program                       build only the image's static binary
   image test [--load-seconds N]       build and test the image, in an emulator for another architecture
   image twice                         check that the image is reproducible
+  release TAG REPOSITORY              build all files of a version, for both architectures, in target/release-files
+          [--push [--plain-http]]     also push the image and the chart to REPOSITORY
   crash [KILLS]                       kill a broker under load KILLS times and check for data loss
   crash cluster [FAULTS]              kill, pause and restart the brokers of a three-node cluster
   upgrade [COMMIT]                    test a rolling upgrade from each release and its rollback, under load
@@ -61,6 +64,7 @@ fn main() -> ExitCode {
         "image" => image::run(rest),
         "mutants" => mutants::run(rest),
         "oracle" => oracle::run(rest),
+        "release" => release::run(rest),
         "simulate" => simulate::run(rest),
         "tidy" => tidy::run(),
         "test" => test::run(rest),

@@ -31,6 +31,16 @@ pub(crate) fn cargo() -> Command {
     cargo
 }
 
+/// Runs a program to its successful end, and returns its standard output.
+pub(crate) fn output(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("cannot run {program}: {error}"))?;
+    if !output.status.success() {
+        return Err(format!("{program} failed: {}", output.status));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// Returns the distinct packages that `cargo tree` prints.
 pub(crate) fn cargo_tree(args: &[&str]) -> Result<BTreeSet<String>, String> {
     let mut tree = cargo();

@@ -1,19 +1,21 @@
-//! `cargo xtask dist`: a `.tar.gz` and a `.deb` of the static binary, in `target/dist`.
+//! `cargo xtask dist`: packages of the static binary, in `target/dist`.
 //!
-//! Both hold the binary, the `kafka-*` links, shell completions and a systemd unit. The files are staged in a directory, and
-//! `tar` and `dpkg-deb` pack them. `tests/clients/dist/run` installs both packages and produces a record.
+//! The `.tar.gz` and the `.deb` hold the binary, the `kafka-*` links, shell completions and a systemd unit. The wheel and the npm
+//! package hold the binary and the sources in `packages/`. `tests/clients/dist/` and `tests/clients/packages/` install them.
 
 mod stage;
+mod wheel;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::image::{self, Target};
 use crate::paths;
+use crate::process::output;
 use stage::StagingDir;
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 const UNIT: &str = include_str!("files/ottla.service");
 const SYSUSERS: &str = include_str!("files/sysusers.conf");
 const PROPERTIES: &str = include_str!("files/server.properties");
@@ -25,9 +27,9 @@ const COMPLETIONS: [(&str, &str); 3] = [
 ];
 
 /// The binary that is packaged.
-struct Binary {
-    path: PathBuf,
-    target: Target,
+pub(crate) struct Binary {
+    pub(crate) path: PathBuf,
+    pub(crate) target: Target,
 }
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
@@ -43,12 +45,22 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         }
     }
     let binary = Binary { path: path.map_or_else(|| image::build_program(target), Ok)?, target };
+    package(&[binary], &out)
+}
+
+/// Writes the packages of each binary to `out`, and one npm package with all of them.
+pub(crate) fn package(binaries: &[Binary], out: &Path) -> Result<(), String> {
     let staging = out.join("staging");
     if staging.exists() {
         fs::remove_dir_all(&staging).map_err(|error| format!("{}: {error}", staging.display()))?;
     }
-    println!("{}", tarball(&binary, &staging, &out)?.display());
-    println!("{}", deb(&binary, &staging, &out)?.display());
+    for binary in binaries {
+        let staging = staging.join(binary.target.name());
+        for path in [tarball(binary, &staging, out)?, deb(binary, &staging, out)?, wheel::build(binary, out)?] {
+            println!("{}", path.display());
+        }
+    }
+    println!("{}", npm_package(binaries, &staging, out)?.display());
     fs::remove_dir_all(&staging).map_err(|error| format!("{}: {error}", staging.display()))
 }
 
@@ -58,7 +70,24 @@ fn tarball(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, Strin
     let prefix = StagingDir::new(staging.join(&name));
     install(binary, &prefix, "/usr/local")?;
     prefix.write("share/doc/ottla/server.properties", PROPERTIES, 0o644)?;
-    let path = out.join(format!("{name}.tar.gz"));
+    pack(staging, &name, out.join(format!("{name}.tar.gz")))
+}
+
+fn npm_package(binaries: &[Binary], staging: &Path, out: &Path) -> Result<PathBuf, String> {
+    let (package, source) = (StagingDir::new(staging.join("package")), paths::root().join("packages/npm"));
+    for (name, mode) in [("cli.js", 0o755), ("index.d.ts", 0o644), ("index.js", 0o644), ("package.json", 0o644)] {
+        package.write(name, read(&source.join(name))?, mode)?;
+    }
+    package.write("LICENSE", read(&paths::root().join("LICENSE"))?, 0o644)?;
+    for Binary { path, target } in binaries {
+        let architecture = if *target == Target::X86_64 { "x64" } else { "arm64" };
+        package.write(&format!("bin/linux-{architecture}/ottla"), read(path)?, 0o755)?;
+    }
+    pack(staging, "package", out.join(format!("ottla-{VERSION}.tgz")))
+}
+
+/// Writes the directory `name` of `staging` to `path`, as a compressed tar archive.
+fn pack(staging: &Path, name: &str, path: PathBuf) -> Result<PathBuf, String> {
     let mut tar = Command::new("tar");
     tar.args(["--create", "--gzip", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--file"]);
     output(tar.arg(&path).arg("--directory").arg(staging).arg(name))?;
@@ -91,7 +120,6 @@ fn deb(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
 
 /// Stages the files that both packages share. `prefix` is where they will be installed.
 fn install(binary: &Binary, stage: &StagingDir, prefix: &str) -> Result<(), String> {
-    let read = |path: &Path| fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
     stage.write("bin/ottla", read(&binary.path)?, 0o755)?;
     for tool in binary.output(&["--list-faces"])?.lines().filter(|name| name.starts_with("kafka-")) {
         stage.link(&format!("bin/{tool}"), "ottla")?;
@@ -116,11 +144,6 @@ impl Binary {
     }
 }
 
-fn output(command: &mut Command) -> Result<String, String> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("cannot run {program}: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("{program} failed: {}", output.status));
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
+    fs::read(path).map_err(|error| format!("{}: {error}", path.display()))
 }

@@ -11,11 +11,12 @@ mod layer;
 mod layout;
 mod musl_build;
 mod reproducible;
-mod sha256;
+pub(crate) mod sha256;
 mod tar;
 
 use crate::{paths, process};
 use archive::ImageMetadata;
+pub(crate) use archive::TESTCONTAINERS_TAG;
 use layer::Programs;
 use std::fs;
 use std::path::PathBuf;
@@ -52,14 +53,14 @@ impl Target {
     }
 
     /// The value of `--target`.
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Target::X86_64 => "x86_64",
             Target::Aarch64 => "aarch64",
         }
     }
 
-    fn triple(self) -> &'static str {
+    pub(crate) fn triple(self) -> &'static str {
         match self {
             Target::X86_64 => "x86_64-unknown-linux-musl",
             Target::Aarch64 => "aarch64-unknown-linux-musl",
@@ -161,26 +162,41 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         println!("{}", musl_build::output_dir(target, profile).join("ottla").display());
         return Ok(());
     }
-    let programs =
-        Programs { ottla: musl_build::build_ottla(target, profile)?, packaged: debian::packaged_files(target)? };
-    let metadata = metadata(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
-    let layer = layer::build(programs, metadata.mtime_s)?;
+    let (layer, metadata) = build_layer(target, profile)?;
     if let Some(path) = &options.layer {
         fs::write(path, &layer).map_err(|e| format!("{}: {e}", path.display()))?;
         println!("{} {} bytes", path.display(), layer.len());
         return Ok(());
     }
-    let image = archive::build(&layer, &metadata)?;
-    let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", metadata.version, target.debian_arch()));
+    let path = write_archive(&layer, &metadata, profile)?;
+    if options.check_reproducible {
+        reproducible::compare(&path, target, profile)?;
+    }
+    if options.test { test(&path, &metadata, target, options.load_s) } else { Ok(()) }
+}
+
+/// Builds the image that ships, and returns its archive's path.
+pub(crate) fn build_shipped(target: Target) -> Result<(PathBuf, ImageMetadata), String> {
+    let (layer, metadata) = build_layer(target, SHIPPED_PROFILE)?;
+    Ok((write_archive(&layer, &metadata, SHIPPED_PROFILE)?, metadata))
+}
+
+fn build_layer(target: Target, profile: &str) -> Result<(Vec<u8>, ImageMetadata), String> {
+    let programs =
+        Programs { ottla: musl_build::build_ottla(target, profile)?, packaged: debian::packaged_files(target)? };
+    let metadata = metadata(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
+    Ok((layer::build(programs, metadata.mtime_s)?, metadata))
+}
+
+fn write_archive(layer: &[u8], metadata: &ImageMetadata, profile: &str) -> Result<PathBuf, String> {
+    let image = archive::build(layer, metadata)?;
+    let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", metadata.version, metadata.architecture));
     fs::write(&path, &image).map_err(|e| format!("{}: {e}", path.display()))?;
     println!("{} {} bytes sha256:{}", path.display(), image.len(), sha256::hex(&image));
     if profile == SHIPPED_PROFILE && image.len() > IMAGE_BYTES_MAX {
         return Err(format!("image: {} bytes exceeds the limit of {IMAGE_BYTES_MAX}", image.len()));
     }
-    if options.check_reproducible {
-        reproducible::compare(&path, target, profile)?;
-    }
-    if options.test { test(&path, &metadata, target, options.load_s) } else { Ok(()) }
+    Ok(path)
 }
 
 fn parse(args: &[String]) -> Result<ImageOptions, String> {

@@ -247,7 +247,7 @@ const CHECKS: &[CheckSpec] = &[
         needs: &["aarch64-linux-gnu-gcc", "apt-get", "qemu-aarch64-static"],
         budget_s: 1200,
         lane: Lane::Exclusive,
-        schedule: Schedule::Long("cross-compiles everything, and only the checksums have architecture-specific code"),
+        schedule: Schedule::Long("cross-compiles everything, and only checksums and page sizes differ"),
     },
     CheckSpec {
         name: "image-twice",
