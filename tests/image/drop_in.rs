@@ -159,7 +159,7 @@ fn health_check_finds_the_broker_however_it_was_started() {
     let health = |container: &Container| container.exec(&["/opt/ottla/healthcheck"]).0;
     for script in [
         "exec /opt/ottla/run",
-        "KAFKA_LISTENERS=PLAINTEXT://:9192 OTTLA_USERS=admin:long-enough-secret /etc/confluent/docker/run; exit",
+        "KAFKA_LISTENERS=SASL_SSL://:9192 OTTLA_USERS=admin:long-enough-secret /etc/confluent/docker/run; exit",
         "cd /tmp && echo listeners=PLAINTEXT://:1 > f && kafka-server-start.sh f --override listeners=PLAINTEXT://:9292",
         "ottla --set listeners=PLAINTEXT://:9392 --set ottla.ready.lines=true",
     ] {

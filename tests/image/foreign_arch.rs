@@ -10,6 +10,9 @@ use test_support::skips::{Missing, skip};
 
 use crate::podman::{DEADLINE, READY};
 
+/// The key of the page size in a process's auxiliary vector.
+const AT_PAGESZ: u64 = 6;
+
 /// The ELF `e_machine` value for the emulator's architecture.
 fn elf_machine(emulator: &str) -> [u8; 2] {
     let number: u16 = if emulator.contains("aarch64") { 183 } else { 62 };
@@ -94,6 +97,9 @@ fn foreign_programs_run_in_an_emulator() {
     // A Raspberry Pi 5 has pages of 16 KiB, and some servers of 64 KiB.
     for page_kib in if image.emulator.contains("aarch64") { &[4, 16, 64][..] } else { &[4] } {
         image.page_bytes = page_kib << 10;
+        let auxv = image.command(&["busybox", "cat", "/proc/self/auxv"]).output().unwrap().stdout;
+        let page_size_entry = [AT_PAGESZ, image.page_bytes as u64].map(u64::to_le_bytes).concat();
+        assert!(auxv.chunks(16).any(|entry| entry == page_size_entry), "the emulator ignores the page size");
         assert_round_trip(&image);
     }
 }

@@ -5,7 +5,8 @@ import { KafkaContainer } from "@testcontainers/kafka";
 
 const container = new KafkaContainer("ottla:8.0.0");
 if (env.START) {
-  const kafka = await container.start();
+  // podman 4 lists an image's unpublished ports as bindings, for which the module would wait.
+  const kafka = await container.withExposedPorts(8080, 8081, 9092).start();
   execFileSync("sh", ["-c", env.ROUND_TRIP, `${kafka.getHost()}:${kafka.getMappedPort(9093)}`], { stdio: "inherit" });
   await kafka.stop();
 } else {
