@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpSocket};
 
 const BACKLOG: u32 = 1024;
 
-/// Holds a bound socket that never listens. The kernel then gives the port to nobody who asks for a free one, and refuses
+/// Holds a bound socket that never listens. The kernel then never assigns the port as a free one, and refuses
 /// connections until a server binds it with `SO_REUSEADDR`.
 #[derive(Debug)]
 pub(crate) struct ReservedPort {

@@ -39,7 +39,7 @@ async function startCluster({ nodes = 1, topics = [], settings = {}, ...unknown 
   const closed = once(child, "close");
   const line = await Promise.race([once(createInterface(child.stdout), "line"), closed.then(() => null)]);
   if (!line) throw new Error(log.trim() || `ottla dev exited with code ${child.exitCode}`);
-  // A cluster that nobody stops must not keep the tests from ending. It ends with this process.
+  // A cluster that is never stopped must not keep the tests from ending. It ends with this process.
   const handles = [child, /** @type {Socket} */ (child.stdout), /** @type {Socket} */ (child.stderr)];
   handles.forEach((handle) => handle.unref());
   const description = JSON.parse(line[0]);

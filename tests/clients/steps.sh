@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # For suites that consist of a few shell functions.
-passed=0 failed=0
+passed=0 failed=0 skipped=0
 
 # run_steps FUNCTION...: runs each in a subshell that stops at the first error, shows the output of failures, and prints the
 # RESULT line.
@@ -22,6 +22,6 @@ run_steps() {
     fi
   done
   rm "$log"
-  echo "RESULT passed=$passed failed=$failed skipped=0"
+  echo "RESULT passed=$passed failed=$failed skipped=$skipped"
   [ $failed -eq 0 ]
 }
