@@ -11,8 +11,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// hold only allocations up to 4 KB: a record batch is allocated by one thread and freed by another, so each thread
 /// would otherwise cache dozens of batches per size class. A background thread releases unused pages after one second;
 /// by default, jemalloc waits ten seconds and releases pages only while allocating. A small allocation may split a large
-/// free range; by default it takes new pages instead, so that alternating sizes hold four times their live memory. `thp:never` covers
-/// what jemalloc maps before `main` turns huge pages off.
+/// free range; by default it takes new pages instead, so that alternating sizes hold four times their live memory.
+/// `thp:never` covers what jemalloc maps before `main` turns huge pages off.
 ///
 /// Settings that save more memory cost CPU. With one arena, threads contend for it and single records cost twice as
 /// much. `dirty_decay_ms:0` doubles the cost of producing, and a separate arena for large buffers
