@@ -5,7 +5,7 @@ import { KafkaContainer } from "@testcontainers/kafka";
 
 const container = new KafkaContainer("ottla:8.0.0");
 if (env.START) {
-  // podman 4 lists an image's unpublished ports as bindings, for which the module would wait.
+  // With podman 4, the module times out unless all of the image's ports are published.
   const kafka = await container.withExposedPorts(8080, 8081, 9092).start();
   execFileSync("sh", ["-c", env.ROUND_TRIP, `${kafka.getHost()}:${kafka.getMappedPort(9093)}`], { stdio: "inherit" });
   await kafka.stop();
