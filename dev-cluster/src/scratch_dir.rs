@@ -98,7 +98,7 @@ fn is_marked(dir: &Path) -> bool {
     name.starts_with(PREFIX.as_bytes()) && has_size && fs::read(marker).is_ok_and(|stored| stored == name)
 }
 
-/// The marker goes last, so that a later run can finish a removal that was interrupted. Failures are left to that run too.
+/// The marker goes last, so that a later run can finish a removal that was interrupted.
 fn remove_if_marked(dir: &Path) {
     if is_marked(dir) {
         let mut nodes =
