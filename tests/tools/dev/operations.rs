@@ -77,3 +77,16 @@ async fn compaction_and_retention_run_on_demand() {
         assert_eq!((dev.values("old"), dev.values("new")), (vec![], vec!["from today".to_owned()]));
     }
 }
+
+#[tokio::test]
+async fn retention_is_complete_on_every_node_right_after_a_start() {
+    let dev = Dev::start("--nodes 3 --topic old");
+    let mut producer = client::Producer::idempotent(&dev.connect("test").await, Codec::None).await.unwrap();
+    for node in 1..=3 {
+        producer.send("old", 0, &[record("from 1970")]).await.unwrap();
+        dev.fault("retention old");
+        dev.fault(&format!("stop --kill {node}"));
+        assert_eq!(dev.values("old"), Vec::<String>::new(), "without node {node}");
+        dev.fault(&format!("start {node}"));
+    }
+}
