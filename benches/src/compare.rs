@@ -61,6 +61,11 @@ impl Options {
         self.filters == [Group::Defaults.name()] && self.files.is_empty()
     }
 
+    /// In the `durable` group, a warm-up would hide the creation of Ottla's journal from the first round.
+    fn warms_only_kafka(&self) -> bool {
+        self.is_defaults_only() || self.filters == [Group::Durable.name()]
+    }
+
     fn seconds(&self) -> f64 {
         self.seconds.unwrap_or(if self.is_defaults_only() { DEFAULTS_GROUP_SECONDS } else { DEFAULT_SECONDS })
     }
@@ -71,14 +76,19 @@ impl Options {
         } else if self.is_defaults_only() {
             vec![Contender::Ottla, Contender::Kafka, Contender::Baseline]
         } else {
-            vec![Contender::Ottla, Contender::OttlaKafkaMode, Contender::Kafka, Contender::Baseline]
+            let mut contenders =
+                vec![Contender::Ottla, Contender::OttlaKafkaMode, Contender::Kafka, Contender::Baseline];
+            if self.all || self.filters.iter().any(|filter| filter == Group::Durable.name()) {
+                contenders.extend([Contender::KafkaFlush, Contender::Sink]);
+            }
+            contenders
         }
     }
 
     fn start_mode(&self, contender: Contender) -> StartMode {
         if self.is_cold {
             StartMode::Cold
-        } else if self.is_defaults_only() && !contender.is_kafka() {
+        } else if self.warms_only_kafka() && !contender.is_kafka() {
             StartMode::KeptRunning
         } else {
             StartMode::Warm(WARM_UP_MAX)
@@ -127,7 +137,7 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
             taken_at_seconds: now_seconds(),
             has_symbols: options.flame,
             is_cold: options.is_cold,
-            warms_only_kafka: options.is_defaults_only(),
+            warms_only_kafka: options.warms_only_kafka(),
         },
         table: ResultTable::default(),
         flames: Vec::new(),

@@ -24,6 +24,7 @@ mod restart;
 mod round;
 mod scale_benchmarks;
 mod share_groups;
+mod slow_disk;
 mod statistics;
 mod streaming_benchmark;
 mod tls;
@@ -64,8 +65,8 @@ enum Command {
         /// workload file's]
         #[arg(long, value_parser = seconds)]
         seconds: Option<f64>,
-        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, baseline [default:
-        /// ottla,ottla-kafka-mode,kafka,baseline; ottla,kafka,baseline for `defaults`]
+        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-flush, kafka-512m, nisshi, baseline, sink [default:
+        /// ottla,ottla-kafka-mode,kafka,baseline; ottla,kafka,baseline for `defaults`; also kafka-flush and sink for `durable`]
         #[arg(long, value_delimiter = ',', value_parser = parse_contender)]
         contenders: Vec<Contender>,
         /// Run all workloads, not only the core set
@@ -86,7 +87,7 @@ enum Command {
         /// Output directory for the report
         #[arg(long, default_value = "target/benches")]
         out: PathBuf,
-        /// Select workloads by group (records, scenarios, tls, clusters, scaling, drivers, defaults, files) or by name
+        /// Select workloads by group (records, scenarios, tls, clusters, scaling, drivers, defaults, durable, files) or by name
         /// substring
         words: Vec<String>,
     },
@@ -108,6 +109,9 @@ enum Command {
         /// Enable TLS with this PEM keystore
         #[arg(long, value_name = "FILE")]
         keys: Option<PathBuf>,
+        /// Make each Produce request durable with one synchronous write, and keep no log
+        #[arg(long)]
+        sink: bool,
     },
 }
 
@@ -135,7 +139,7 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> BenchResult<()> {
     match command {
-        Command::Baseline { directory, keys } => Ok(baseline::serve(&directory, keys.as_deref())?),
+        Command::Baseline { directory, keys, sink } => Ok(baseline::serve(&directory, keys.as_deref(), sink)?),
         Command::List => {
             for benchmark in workloads::benchmarks(1.0) {
                 let groups: Vec<&str> = benchmark.groups().into_iter().map(workloads::Group::name).collect();

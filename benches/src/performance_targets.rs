@@ -1,6 +1,6 @@
 //! Performance targets and their evaluation.
 
-use crate::contender::Contender::{self, Baseline, Kafka, Ottla, OttlaKafkaMode};
+use crate::contender::Contender::{self, Baseline, Kafka, KafkaFlush, Ottla, OttlaKafkaMode, Sink};
 use crate::metrics::Metric::{self, *};
 use crate::metrics::ResultTable;
 use crate::number_format::format_number;
@@ -121,6 +121,15 @@ const TARGETS: &[PerfTarget] = &[
     ratio_target(w::FETCH_V11_CATCH_UP, MbPerSecond, Ottla, Kafka, AtLeast(1.5)),
     ratio_target(w::FETCH_V11_CATCH_UP, CpuSecondsPerGb, Ottla, Kafka, AtMost(0.5)),
     ratio_target(w::FETCH_V11_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.9)),
+    ratio_target(w::DAPR_PRODUCE, RequestsPerSecond, Ottla, Sink, AtLeast(0.9)),
+    ratio_target(w::DAPR_PRODUCE, RequestsPerSecond, Ottla, KafkaFlush, AtLeast(2.3)),
+    ratio_target(w::DAPR_PRODUCE, RequestsPerSecond, OttlaKafkaMode, Kafka, AtLeast(2.3)),
+    ratio_target(w::DAPR_PRODUCE_MANY, RequestsPerSecond, Ottla, Kafka, AtLeast(1.1)),
+    ratio_target(w::JAVA_PACED, P99Ms, Ottla, Sink, AtMost(1.5)),
+    ratio_target(w::JAVA_PRODUCE, MbPerSecond, Ottla, KafkaFlush, AtLeast(4.0)),
+    ratio_target(w::SMALL_RECORDS, MbPerSecond, Ottla, Baseline, AtLeast(0.85)),
+    ratio_target(w::SLOW_DISK, P50Ms, Ottla, Sink, AtMost(1.1)),
+    ratio_target(w::SLOW_DISK_CLUSTER, P50Ms, Ottla, Sink, AtMost(1.5)),
     absolute_target(w::CLUSTER_SNAPPY, RecordsPerSecond, Ottla, AtLeast(2_500_000.0)),
 ];
 

@@ -11,7 +11,7 @@ use crate::flame::{self, FlameGraph};
 use crate::metrics::Measurements;
 use crate::workload_runner::Instance;
 use crate::workloads::{Benchmark, Kind};
-use crate::{BenchResult, clusters, restart};
+use crate::{BenchResult, clusters, restart, slow_disk};
 
 /// Whether a contender (a broker under test) is restarted or warmed up before a round of measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +82,13 @@ impl<'a> ContenderRunner<'a> {
                 Kind::Cluster(bench) => self.run_on_cluster(benchmark, bench).await,
                 Kind::InCgroup(_) => match Cgroup::create() {
                     Ok(cgroup) => self.run_in_cgroup(benchmark, &cgroup, flame, on_output).await,
+                    Err(reason) => {
+                        on_output(&benchmark.name, RunOutput::NotMeasured(reason));
+                        continue;
+                    }
+                },
+                Kind::SlowDisk(workload) => match slow_disk::check_support() {
+                    Ok(()) => slow_disk::measure(contender, workload, self.scratch, self.ottla).await,
                     Err(reason) => {
                         on_output(&benchmark.name, RunOutput::NotMeasured(reason));
                         continue;

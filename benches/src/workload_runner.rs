@@ -11,7 +11,7 @@ use loadgen::Workload;
 use security::ClientSecurity;
 use tempfile::TempDir;
 
-use crate::contender::{Certificates, Cgroup, Contender, RunningServer, start_ottla_in_cgroup};
+use crate::contender::{Certificates, Cgroup, Contender, RunningServer, start_ottla_with};
 use crate::metrics::{Measurements, Metric, memory_metrics};
 use crate::streaming_benchmark::{self, ensure_no_losses};
 use crate::usage::{PeakSampler, is_running, process_age};
@@ -58,7 +58,7 @@ impl Instance {
     /// Starts Ottla inside `cgroup`, which must outlive the instance.
     pub(crate) async fn start_in_cgroup(cgroup: &Cgroup, scratch: &Path, ottla: &Path) -> BenchResult<Instance> {
         let directory = tempfile::tempdir_in(scratch)?;
-        let server = start_ottla_in_cgroup(directory.path(), ottla, cgroup)?;
+        let server = start_ottla_with(directory.path(), cgroup.command(ottla))?;
         Instance::connect(Contender::Ottla, server, ClientSecurity::plaintext(), directory).await
     }
 
@@ -88,7 +88,7 @@ impl Instance {
     /// Measures a workload after warming up until steady, for at most `warm_up_max`.
     pub(crate) async fn measure(&self, benchmark: &Benchmark, warm_up_max: Duration) -> BenchResult<Measurements> {
         match &benchmark.kind {
-            Kind::Load(workload) if disk_baseline::is_disk_bound(workload) && !self.contender.is_broker() => {
+            Kind::Load(workload) if disk_baseline::is_disk_bound(workload) && self.contender == Contender::Baseline => {
                 Ok(disk_baseline::measure(self.directory(), workload).await?)
             }
             Kind::Load(workload) | Kind::InCgroup(workload) => self.load(workload, warm_up_max).await,
@@ -172,6 +172,7 @@ impl Instance {
             | Kind::ShareGroup(_)
             | Kind::Restart { .. }
             | Kind::Tls(_)
+            | Kind::SlowDisk(_)
             | Kind::Cluster(_) => Err("the workload is not a single-broker scenario".into()),
         }
     }

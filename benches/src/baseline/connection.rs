@@ -63,6 +63,7 @@ impl ClientStream for StreamOwned<ServerConnection, TcpStream> {
 /// Serves requests until the peer disconnects.
 pub(super) fn serve(mut stream: impl ClientStream, server: &BaselineServer) -> io::Result<()> {
     let (mut frame, mut pending_responses, mut request_bytes) = (Vec::new(), Vec::new(), 0);
+    let mut sink_buffer = Vec::new();
     loop {
         let mut size = [0; 4];
         stream.read_exact(&mut size)?;
@@ -76,7 +77,10 @@ pub(super) fn serve(mut stream: impl ClientStream, server: &BaselineServer) -> i
         }
         let frame = &mut frame[..size];
         stream.read_exact(frame)?;
-        if frame.starts_with(&PRODUCE.to_be_bytes()) {
+        let is_produce = frame.starts_with(&PRODUCE.to_be_bytes());
+        if let Some(sink) = server.sink.as_ref().filter(|_| is_produce) {
+            sink.write(frame, &mut sink_buffer)?;
+        } else if is_produce {
             let response = produce(frame, server)?.ok_or(io::ErrorKind::InvalidData)?;
             pending_responses.extend(response);
             request_bytes += size;

@@ -1,4 +1,4 @@
-//! The baseline server's handlers for APIs other than Produce, so that clients can use it like a broker.
+//! The baseline server's handlers for everything but appends to its logs, so that clients can use it like a broker.
 
 use std::fs::File;
 use std::io;
@@ -18,13 +18,14 @@ use protocol::messages::fetch::{FetchableTopicResponse, PartitionData};
 use protocol::messages::list_offsets::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use protocol::messages::metadata::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
 use protocol::messages::{
-    ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, FetchResponse, ListOffsetsRequest,
-    ListOffsetsResponse, MetadataRequest, MetadataResponse, ProduceRequest,
+    ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, FetchResponse, InitProducerIdRequest,
+    InitProducerIdResponse, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest, MetadataResponse, ProduceRequest,
 };
 use protocol::wire::Decoder;
 
 use super::BaselineServer;
 use super::log::Log;
+use super::sink;
 
 /// The ranges of log files that a response sends with `sendfile`, in response order. In the encoded response, a slice
 /// of `PLACEHOLDER` stands in for each range.
@@ -32,8 +33,10 @@ type FileRanges = Vec<(Arc<File>, Range<u64>)>;
 
 const NODE_ID: i32 = 1;
 const EARLIEST: i64 = -2;
-/// The only supported Produce version. Produce requests are parsed in place, without being decoded into structs.
+/// The only Produce version for the logs. Those requests are parsed in place, without being decoded into structs.
 const PRODUCE_VERSION: i16 = 9;
+/// The sink decodes its requests, and so takes every version with record batches.
+const SINK_PRODUCE_MIN_VERSION: i16 = 3;
 /// The supported Fetch versions: from the first with record batches to the last that identifies topics by name.
 const FETCH_MIN_VERSION: i16 = 4;
 const FETCH_MAX_VERSION: i16 = 12;
@@ -74,7 +77,13 @@ fn dispatch(
     files: &mut FileRanges,
 ) -> io::Result<Vec<Bytes>> {
     match header.api_key {
-        ApiVersionsRequest::KEY => Ok(encode::<ApiVersionsRequest>(header, &versions())),
+        ApiVersionsRequest::KEY => Ok(encode::<ApiVersionsRequest>(header, &versions(server))),
+        ProduceRequest::KEY => reply(header, body, |request| Ok(sink::acknowledge(request))),
+        // The Java producer is idempotent by default. Nothing checks its sequence numbers.
+        InitProducerIdRequest::KEY => Ok(encode::<InitProducerIdRequest>(
+            header,
+            &InitProducerIdResponse { producer_id: 1, ..Default::default() },
+        )),
         MetadataRequest::KEY => reply(header, body, |request| metadata(request, server)),
         CreateTopicsRequest::KEY => reply(header, body, |request| create_topics(request, server)),
         DeleteTopicsRequest::KEY => reply(header, body, |request| delete_topics(request, server)),
@@ -97,12 +106,16 @@ fn encode<R: Request>(header: &RequestHeader, response: &R::Response) -> Vec<Byt
     encode_response(R::KEY, header.api_version, header.correlation_id, response)
 }
 
-fn versions() -> ApiVersionsResponse {
+fn versions(server: &BaselineServer) -> ApiVersionsResponse {
     fn row<R: Request>(min_version: i16, max_version: i16) -> ApiVersion {
         ApiVersion { api_key: R::KEY, min_version, max_version }
     }
     let api_keys = vec![
-        row::<ProduceRequest>(PRODUCE_VERSION, PRODUCE_VERSION),
+        row::<ProduceRequest>(
+            if server.sink.is_some() { SINK_PRODUCE_MIN_VERSION } else { PRODUCE_VERSION },
+            PRODUCE_VERSION,
+        ),
+        row::<InitProducerIdRequest>(0, 4),
         row::<FetchRequest>(FETCH_MIN_VERSION, FETCH_MAX_VERSION),
         row::<ListOffsetsRequest>(1, 6),
         row::<MetadataRequest>(1, 9),

@@ -3,11 +3,13 @@
 //! groups and no recovery.
 //!
 //! It uses a thread per connection, blocking I/O and one allocation per response, so whatever a real broker costs
-//! beyond this server is that broker's overhead. With a keystore, it uses Ottla's TLS configuration.
+//! beyond this server is that broker's overhead. With a keystore, it uses Ottla's TLS configuration. As a
+//! flushing sink (`sink.rs`), it makes requests durable instead of keeping a log.
 
 mod connection;
 mod handlers;
 mod log;
+mod sink;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,12 +19,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use log::Log;
 use security::{ServerTls, TlsSettings};
+use sink::Sink;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// The state of the baseline server.
 pub(crate) struct BaselineServer {
     directory: PathBuf,
     port: u16,
+    sink: Option<Sink>,
     topics: Mutex<BTreeMap<String, Vec<Arc<Log>>>>,
 }
 
@@ -54,20 +58,26 @@ impl BaselineServer {
 }
 
 /// Listens on a free loopback port, prints the address, and serves until the process is killed. A keystore enables TLS.
-pub(crate) fn serve(directory: &Path, key_store: Option<&Path>) -> io::Result<()> {
+pub(crate) fn serve(directory: &Path, key_store: Option<&Path>, is_sink: bool) -> io::Result<()> {
     std::fs::create_dir_all(directory)?;
     let tls = key_store.map(load_tls_config).transpose()?;
+    let sink = is_sink.then(|| Sink::create(&directory.join("ring"))).transpose()?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     // Use Reno congestion control, which does not pace packets. Ottla also uses Reno on loopback.
     socket2::SockRef::from(&listener).set_tcp_congestion(b"reno")?;
     println!("listening on {}", listener.local_addr()?);
-    accept(&listener, directory, tls)
+    accept(&listener, directory, tls, sink)
 }
 
 /// Accepts and serves connections until the listener fails.
-pub(crate) fn accept(listener: &TcpListener, directory: &Path, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
+pub(crate) fn accept(
+    listener: &TcpListener,
+    directory: &Path,
+    tls: Option<Arc<ServerConfig>>,
+    sink: Option<Sink>,
+) -> io::Result<()> {
     let port = listener.local_addr()?.port();
-    let server = Arc::new(BaselineServer { directory: directory.to_owned(), port, topics: Mutex::default() });
+    let server = Arc::new(BaselineServer { directory: directory.to_owned(), port, sink, topics: Mutex::default() });
     for stream in listener.incoming() {
         let (stream, server, tls) = (stream?, Arc::clone(&server), tls.clone());
         stream.set_nodelay(true)?;

@@ -68,7 +68,7 @@ impl Cgroup {
 
     /// Returns a command that joins the cgroup before it executes `program`, because the broker sizes its memory
     /// budgets and thread pools from the limits that it finds at startup.
-    pub(super) fn command(&self, program: &Path) -> Command {
+    pub(crate) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("sh");
         command.args(["-c", JOIN_SCRIPT, "sh"]).args(&self.directories).arg("--").arg(program);
         command

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -31,24 +32,33 @@ pub(crate) struct BrokerCluster {
 impl BrokerCluster {
     /// Starts three brokers on an empty `directory` and waits until all listen. `ottla` is the Ottla binary.
     pub(crate) fn start(contender: Contender, directory: &Path, ottla: &Path) -> Result<BrokerCluster, String> {
+        let binary = ottla.to_owned();
+        let command = move || Command::new(&binary);
         match contender {
-            Contender::Ottla => BrokerCluster::start_ottla(directory, ottla, "fsync"),
-            Contender::OttlaKafkaMode => BrokerCluster::start_ottla(directory, ottla, "kafka"),
+            Contender::Ottla => BrokerCluster::start_ottla(directory, command, "fsync"),
+            Contender::OttlaKafkaMode => BrokerCluster::start_ottla(directory, command, "kafka"),
             Contender::Kafka => BrokerCluster::start_kafka(directory, "1g"),
             Contender::Kafka512m => BrokerCluster::start_kafka(directory, "512m"),
-            Contender::Nisshi | Contender::Baseline => Err("this contender does not support replication".to_owned()),
+            Contender::KafkaFlush | Contender::Nisshi | Contender::Baseline | Contender::Sink => {
+                Err("this contender does not run as a cluster".to_owned())
+            }
         }
     }
 
-    fn start_ottla(directory: &Path, binary: &Path, durability: &'static str) -> Result<BrokerCluster, String> {
+    /// Starts three Ottla brokers, each with a new `command`.
+    pub(crate) fn start_ottla(
+        directory: &Path,
+        command: impl Fn() -> Command + Send + Sync + 'static,
+        durability: &'static str,
+    ) -> Result<BrokerCluster, String> {
         // All of 127/8 is loopback. Each node gets its own address, so it can use Kafka's default ports across
         // restarts.
         let number = CLUSTERS_STARTED.fetch_add(1, Ordering::Relaxed);
         let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
         let bootstrap = BROKER_IDS.map(|id| format!("{subnet}.{id}:9092")).join(",");
-        let (directory, binary) = (directory.to_owned(), binary.to_owned());
+        let directory = directory.to_owned();
         let start: StartFn =
-            Box::new(move |id| ottla::start_node(&directory.join(id.to_string()), &binary, durability, &subnet, id));
+            Box::new(move |id| ottla::start_node(&directory.join(id.to_string()), command(), durability, &subnet, id));
         let started = std::thread::scope(|scope| {
             let start = &start;
             let threads = BROKER_IDS.map(|id| (id, scope.spawn(move || start(id))));

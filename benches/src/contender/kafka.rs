@@ -16,6 +16,16 @@ pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> R
         Some(key_store) => start_with_tls(directory, heap, key_store)?,
         None => start_all(directory, heap, 1)?.remove(0),
     };
+    stopped_on_drop(directory, bootstrap)
+}
+
+/// Starts a broker that flushes every append before it responds.
+pub(super) fn start_flushing(directory: &Path, heap: &str) -> Result<RunningServer, String> {
+    let output = launch(directory, heap, &["log.flush.interval.messages=1".to_owned()])?;
+    stopped_on_drop(directory, output.trim().to_owned())
+}
+
+fn stopped_on_drop(directory: &Path, bootstrap: String) -> Result<RunningServer, String> {
     let (pid, directory) = (pid(directory, 1)?, directory.to_owned());
     let stop = move || {
         let mut command = cargo_build::xtask();

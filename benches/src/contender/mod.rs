@@ -11,7 +11,7 @@ mod signals;
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
-use std::process::Child;
+use std::process::{Child, Command};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -19,11 +19,12 @@ use serde::Serialize;
 
 use crate::usage::ResidentMemory;
 
+pub(crate) use baseline::start_sink;
 pub(crate) use certificates::Certificates;
 pub(crate) use cgroup::Cgroup;
 pub(crate) use cluster::BrokerCluster;
 pub(crate) use nisshi::prepare as prepare_nisshi;
-pub(crate) use ottla::start_in_cgroup as start_ottla_in_cgroup;
+pub(crate) use ottla::start_with as start_ottla_with;
 
 /// The broker IDs of a three-broker cluster.
 pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];
@@ -50,6 +51,8 @@ pub(crate) enum Contender {
     OttlaKafkaMode,
     /// Apache Kafka with its start script's default heap.
     Kafka,
+    /// Apache Kafka with `flush.messages=1`, which gives it Ottla's guarantee.
+    KafkaFlush,
     /// Apache Kafka with a 512 MB heap.
     Kafka512m,
     /// Another broker in Rust, on SQLite.
@@ -57,16 +60,20 @@ pub(crate) enum Contender {
     /// A minimal server that serves as the reference for the best performance that this machine allows.
     #[serde(rename = "limit")]
     Baseline,
+    /// A minimal server that makes each request durable with one write.
+    Sink,
 }
 
 impl Contender {
-    pub(crate) const ALL: [Contender; 6] = [
+    pub(crate) const ALL: [Contender; 8] = [
         Contender::Ottla,
         Contender::OttlaKafkaMode,
         Contender::Kafka,
+        Contender::KafkaFlush,
         Contender::Kafka512m,
         Contender::Nisshi,
         Contender::Baseline,
+        Contender::Sink,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -74,15 +81,17 @@ impl Contender {
             Contender::Ottla => "ottla",
             Contender::OttlaKafkaMode => "ottla-kafka-mode",
             Contender::Kafka => "kafka",
+            Contender::KafkaFlush => "kafka-flush",
             Contender::Kafka512m => "kafka-512m",
             Contender::Nisshi => "nisshi",
             Contender::Baseline => "baseline",
+            Contender::Sink => "sink",
         }
     }
 
     /// Whether this is a real broker and not the baseline server.
     pub(crate) fn is_broker(self) -> bool {
-        self != Contender::Baseline
+        !matches!(self, Contender::Baseline | Contender::Sink)
     }
 
     pub(crate) fn is_ottla(self) -> bool {
@@ -90,7 +99,7 @@ impl Contender {
     }
 
     pub(crate) fn is_kafka(self) -> bool {
-        matches!(self, Contender::Kafka | Contender::Kafka512m)
+        matches!(self, Contender::Kafka | Contender::KafkaFlush | Contender::Kafka512m)
     }
 
     /// Estimated time to start and stop.
@@ -110,17 +119,19 @@ impl Contender {
             Contender::Ottla => ottla::start(directory, ottla, "fsync", key_store),
             Contender::OttlaKafkaMode => ottla::start(directory, ottla, "kafka", key_store),
             Contender::Kafka => kafka::start(directory, "1g", key_store),
+            Contender::KafkaFlush => kafka::start_flushing(directory, "1g"),
             Contender::Kafka512m => kafka::start(directory, "512m", key_store),
             Contender::Nisshi => nisshi::start(directory),
             Contender::Baseline => baseline::start(directory, key_store),
+            Contender::Sink => start_sink(directory, |program| Command::new(program)),
         }
     }
 
     /// Returns the bytes of memory in use: the live heap for a JVM, otherwise anonymous RSS.
     pub(crate) fn used_memory_bytes(self, pid: u32) -> Result<u64, String> {
-        match self {
-            Contender::Kafka | Contender::Kafka512m => kafka::live_heap_bytes(pid),
-            _ => ResidentMemory::of(pid).map(|resident| resident.anonymous).map_err(|error| error.to_string()),
+        match self.is_kafka() {
+            true => kafka::live_heap_bytes(pid),
+            false => ResidentMemory::of(pid).map(|resident| resident.anonymous).map_err(|error| error.to_string()),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::{Cgroup, RunningServer};
+use super::RunningServer;
 
 /// The client port and the inter-broker port.
 const PORTS: [u16; 2] = [9092, 9093];
@@ -20,16 +20,15 @@ pub(super) fn start(
     launch(&directory.join("data"), Command::new(binary), durability, &settings)
 }
 
-/// Starts a plaintext broker with the default durability inside `cgroup`.
-pub(crate) fn start_in_cgroup(directory: &Path, binary: &Path, cgroup: &Cgroup) -> Result<RunningServer, String> {
-    let settings = ["listeners=PLAINTEXT://127.0.0.1:0".to_owned()];
-    launch(&directory.join("data"), cgroup.command(binary), "fsync", &settings)
+/// Starts a plaintext broker with the default durability. `command` runs the binary, for example in a cgroup.
+pub(crate) fn start_with(directory: &Path, command: Command) -> Result<RunningServer, String> {
+    launch(&directory.join("data"), command, "fsync", &["listeners=PLAINTEXT://127.0.0.1:0".to_owned()])
 }
 
 /// Starts one node of a three-node cluster. `id` is also the last octet of its address.
 pub(super) fn start_node(
     data: &Path,
-    binary: &Path,
+    command: Command,
     durability: &str,
     subnet: &str,
     id: i32,
@@ -43,7 +42,7 @@ pub(super) fn start_node(
         format!("controller.quorum.voters={voters}"),
         format!("listeners=PLAINTEXT://{subnet}.{id}:{client_port},CONTROLLER://{subnet}.{id}:{controller_port}"),
     ];
-    launch(data, Command::new(binary), durability, &settings)
+    launch(data, command, durability, &settings)
 }
 
 fn launch(data: &Path, mut command: Command, durability: &str, settings: &[String]) -> Result<RunningServer, String> {

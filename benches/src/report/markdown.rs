@@ -10,9 +10,11 @@ use crate::performance_targets;
 use crate::statistics::Spread;
 
 /// Ratio columns: title, numerator and denominator.
-const RATIOS: [(&str, Contender, Contender); 7] = [
+const RATIOS: [(&str, Contender, Contender); 9] = [
     ("ottla ÷ kafka", Contender::Ottla, Contender::Kafka),
     ("kafka mode ÷ kafka", Contender::OttlaKafkaMode, Contender::Kafka),
+    ("ottla ÷ kafka flush", Contender::Ottla, Contender::KafkaFlush),
+    ("ottla ÷ sink", Contender::Ottla, Contender::Sink),
     ("ottla ÷ kafka 512m", Contender::Ottla, Contender::Kafka512m),
     ("ottla ÷ nisshi", Contender::Ottla, Contender::Nisshi),
     ("ottla ÷ baseline", Contender::Ottla, Contender::Baseline),

@@ -78,6 +78,8 @@ fn colour(contender: Contender) -> &'static str {
         Contender::Kafka512m => "#e8a17d",
         Contender::Nisshi => "#5b6ee1",
         Contender::Baseline => "#9aa0a6",
+        Contender::KafkaFlush => "#7a2b09",
+        Contender::Sink => "#5f6368",
     }
 }
 

@@ -188,7 +188,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let bootstrap = listener.local_addr().unwrap().to_string();
         let (data, tls) = (directory.path().to_owned(), baseline::load_tls_config(&certificates.key_store()).unwrap());
-        std::thread::spawn(move || baseline::accept(&listener, &data, Some(tls)));
+        std::thread::spawn(move || baseline::accept(&listener, &data, Some(tls), None));
 
         let target = Target { bootstrap, security: certificates.client_security().unwrap() };
         for resumes in [true, false] {

@@ -1,7 +1,7 @@
 //! Three-broker workloads, with replication factor 3 and `min.insync.replicas=2`.
 
 use client::Acks;
-use loadgen::ProducerSettings;
+use loadgen::{ProducerSettings, Workload};
 
 use super::builders::benchmark;
 use super::{Benchmark, CLUSTER_LARGE, Group, Kind};
@@ -30,10 +30,14 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
 }
 
 pub(super) fn replicated(partitions: i32, producers: ProducerSettings, seconds: f64) -> Kind {
+    Kind::Cluster(ClusterBench::Load(Box::new(replicated_workload(partitions, producers, seconds))))
+}
+
+pub(super) fn replicated_workload(partitions: i32, producers: ProducerSettings, seconds: f64) -> Workload {
     let mut workload = produce_only(partitions, producers, seconds);
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = BROKER_IDS.len() as i16;
         create.settings = vec![("min.insync.replicas".to_owned(), "2".to_owned())];
     }
-    Kind::Cluster(ClusterBench::Load(Box::new(workload)))
+    workload
 }

@@ -27,21 +27,23 @@ const DAPR_FETCH_VERSION: i16 = 8;
 /// Returns the workloads that belong only to the `defaults` workload group.
 pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     let task = Task::Produce { value_bytes: 1024, acks: "all", seconds, rate: None };
-    // Imitate Dapr with one request in flight, because it waits for each event's acknowledgement. The workload uses one
-    // partition, as an auto-created topic has.
-    let dapr =
-        ProducerSettings { in_flight: 1, max_version: Some(DAPR_PRODUCE_VERSION), ..producers(1, KIB, 1, Acks::All) };
     let snappy = ProducerSettings { codec: Codec::Snappy, ..producers(4, 100, 64 * KIB, Acks::All) };
     let in_cgroup = produce_only(12, producers(1, KIB, 16 * KIB, Acks::All), seconds);
     let benchmarks = [
         benchmark(JAVA_PRODUCE_WIDE, Kind::Driver(DriverJob { tool: Tool::JavaTools, task, partitions: 200 })),
         sessionless_catch_up(DAPR_CATCH_UP, DAPR_FETCH_VERSION, seconds),
         sessionless_catch_up(FETCH_V11_CATCH_UP, 11, seconds),
-        produce(DAPR_PRODUCE, 1, dapr, seconds),
+        // One partition, as an auto-created topic has.
+        produce(DAPR_PRODUCE, 1, dapr_publishers(1), seconds),
         benchmark(CLUSTER_SNAPPY, replicated(24, snappy, seconds)),
         Benchmark { needs_restart: true, ..benchmark(IN_CGROUP, Kind::InCgroup(Box::new(in_cgroup))) },
     ];
     benchmarks.into_iter().map(|benchmark| Benchmark { group: Group::Defaults, ..benchmark }).collect()
+}
+
+/// Imitates Dapr with one request in flight, because it waits for each event's acknowledgement.
+pub(super) fn dapr_publishers(count: usize) -> ProducerSettings {
+    ProducerSettings { in_flight: 1, max_version: Some(DAPR_PRODUCE_VERSION), ..producers(count, KIB, 1, Acks::All) }
 }
 
 /// A workload in which two consumers read one partition each, 1 MiB per request and without a fetch session, as Sarama
@@ -101,7 +103,7 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let (address, data) = (listener.local_addr().unwrap().to_string(), directory.path().to_owned());
-            std::thread::spawn(move || baseline::accept(&listener, &data, None));
+            std::thread::spawn(move || baseline::accept(&listener, &data, None, None));
             let Kind::CatchUp { mut backlog, mut read, .. } = named(name).kind else { panic!("{name} reads nothing") };
             backlog.length = RunLength::Records(RECORDS);
             read.warmup = Duration::ZERO;

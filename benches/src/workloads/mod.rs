@@ -3,6 +3,7 @@
 mod builders;
 mod clusters;
 mod defaults;
+mod durable;
 mod openmessaging;
 mod scaling;
 mod tls;
@@ -61,6 +62,11 @@ pub(crate) const LIBRDKAFKA_CONSUME: &str = "librdkafka: consume 1 KB";
 pub(crate) const DAPR_CATCH_UP: &str = "catch-up read, Fetch v8 (Dapr), 2 consumers";
 pub(crate) const FETCH_V11_CATCH_UP: &str = "catch-up read, Fetch v11, 2 consumers";
 pub(crate) const DAPR_PRODUCE: &str = "synchronous produce, Produce v6 (Dapr), 1 KB, acks=all";
+pub(crate) const DAPR_PRODUCE_MANY: &str = "synchronous produce, 16 publishers, 1 KB, acks=all";
+pub(crate) const PACED_PRODUCE: &str = "produce 1 KB on a schedule, 10,000 per second, acks=all";
+pub(crate) const SLOW_DISK: &str = "synchronous produce, 2 ms flush delay, one broker";
+pub(crate) const SLOW_DISK_CLUSTER: &str = "synchronous produce, 2 ms flush delay, three brokers";
+pub(crate) const SMALL_RECORDS: &str = "produce 100 B records in 64 KB batches, acks=1";
 pub(crate) const CLUSTER_SNAPPY: &str = "three brokers, produce 100 B records, snappy, 24 partitions";
 pub(crate) const IN_CGROUP: &str = "cgroup with 64 MiB and 0.1 CPU, produce 16 KB batches, acks=all";
 /// The workload that uses the most memory.
@@ -102,6 +108,8 @@ pub(crate) enum Group {
     /// Workloads that run common clients with their default settings. The workloads in `defaults::SHARED` belong to
     /// this group in addition to their own.
     Defaults,
+    /// Durable writes, beside servers that flush too. It shares the workloads in `durable::SHARED` in the same way.
+    Durable,
 }
 
 /// How a workload is measured.
@@ -111,6 +119,8 @@ pub(crate) enum Kind {
     Load(Box<Workload>),
     /// Like `Load`, on a separate broker in a cgroup with little memory and CPU.
     InCgroup(Box<Workload>),
+    /// Like `Load`, on separate processes whose flushes are delayed.
+    SlowDisk(Box<Workload>),
     /// Time from broker start to the first acknowledged record.
     Start,
     /// Time from restart after a kill until all partitions accept records.
@@ -154,6 +164,7 @@ impl Group {
             Group::Drivers => "drivers",
             Group::Files => "files",
             Group::Defaults => "defaults",
+            Group::Durable => "durable",
         }
     }
 
@@ -166,8 +177,9 @@ impl Group {
 impl Benchmark {
     /// The groups that include this workload.
     pub(crate) fn groups(&self) -> Vec<Group> {
-        let is_shared = defaults::SHARED.contains(&self.name.as_str());
-        if is_shared { vec![self.group, Group::Defaults] } else { vec![self.group] }
+        let sharing = [(Group::Defaults, &defaults::SHARED[..]), (Group::Durable, &durable::SHARED[..])];
+        let others = sharing.into_iter().filter(|(_, names)| names.contains(&self.name.as_str()));
+        std::iter::once(self.group).chain(others.map(|(group, _)| group)).collect()
     }
 
     /// Whether `filter` is one of this workload's groups or a substring of its name, with hyphens read as spaces.
@@ -195,6 +207,10 @@ impl Benchmark {
             (_, Kind::Restart { .. }) => contender == Contender::Ottla,
             // Only Ottla runs in the cgroup, because Kafka's heap alone exceeds the cgroup's memory limit.
             (_, Kind::InCgroup(_)) => contender == Contender::Ottla,
+            (_, Kind::SlowDisk(_)) => matches!(contender, Contender::Ottla | Contender::Sink),
+            (Contender::KafkaFlush | Contender::Sink, _) => {
+                self.groups().contains(&Group::Durable) && self.waits_for_disk()
+            }
             (Contender::OttlaKafkaMode, _) => self.waits_for_disk(),
             (Contender::Nisshi, Kind::Start) => true,
             (Contender::Nisshi, _) => is_plain && self.group == Group::Records,
@@ -217,7 +233,7 @@ impl Benchmark {
     /// Estimated duration, including setup.
     pub(crate) fn estimate(&self) -> Duration {
         let seconds = match &self.kind {
-            Kind::Load(workload) | Kind::InCgroup(workload) => match workload.length {
+            Kind::Load(workload) | Kind::InCgroup(workload) | Kind::SlowDisk(workload) => match workload.length {
                 RunLength::Time(length) => (workload.warmup + length).as_secs_f64() + 0.5,
                 RunLength::Records(_) | RunLength::Everything => 5.0,
             },
@@ -269,6 +285,7 @@ pub(crate) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     benchmarks.extend(scaling::benchmarks(seconds));
     benchmarks.extend(drivers(seconds));
     benchmarks.extend(defaults::benchmarks(seconds));
+    benchmarks.extend(durable::benchmarks(seconds));
     benchmarks.extend(openmessaging::example(seconds));
     benchmarks
 }
@@ -321,12 +338,7 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
         produce("produce 16 KB batches, acks=0, 12 partitions", 12, medium(Acks::None), seconds),
         produce("produce 16 KB batches, acks=1, 12 partitions", 12, medium(Acks::Leader), seconds),
         produce(DURABLE_DEFAULT_BATCHES, 12, medium(Acks::All), seconds),
-        produce(
-            "produce 100 B records in 64 KB batches, acks=1",
-            12,
-            producers(4, 100, 64 * KIB, Acks::Leader),
-            seconds,
-        ),
+        produce(SMALL_RECORDS, 12, producers(4, 100, 64 * KIB, Acks::Leader), seconds),
         produce("produce single 1 KB records, acks=0", 16, producers(16, KIB, 1, Acks::None), seconds),
         produce("produce single 1 KB records, acks=all", 16, producers(16, KIB, 1, Acks::All), seconds),
     ];
@@ -387,7 +399,7 @@ mod tests {
         for benchmark in &benchmarks {
             assert!(benchmark.applies_to(Contender::Ottla) && benchmark.estimate() > Duration::ZERO);
             match &benchmark.kind {
-                Kind::Load(workload) | Kind::InCgroup(workload) => {
+                Kind::Load(workload) | Kind::InCgroup(workload) | Kind::SlowDisk(workload) => {
                     workload.check().unwrap_or_else(|error| panic!("{}: {error}", benchmark.name))
                 }
                 Kind::CatchUp { backlog, read, .. } => {
