@@ -124,6 +124,8 @@ pub(crate) struct ConnectionInfo {
     pub(crate) is_follower: AtomicBool,
     /// How often all buffered responses have been written to the socket.
     pub(crate) output_drains: Arc<AtomicU64>,
+    /// Whether the latest request arrived before all earlier responses were written.
+    pub(crate) is_pipelining: AtomicBool,
 }
 
 impl ConnectionInfo {
@@ -148,6 +150,7 @@ impl ConnectionInfo {
             share_sessions: OnceLock::new(),
             is_follower: AtomicBool::new(false),
             output_drains: Arc::default(),
+            is_pipelining: AtomicBool::new(false),
         }
     }
 

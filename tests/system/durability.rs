@@ -13,15 +13,15 @@ use test_support::topics::{create_topic, record};
 
 const FSYNC_DELAY: Duration = Duration::from_millis(700);
 
-/// Starts a broker whose fdatasync takes [`FSYNC_DELAY`]. Returns `None` if strace is missing.
-fn start_with_slow_fsync() -> Option<BrokerProcess> {
+/// Starts a broker whose fdatasync takes `delay`. Returns `None` if strace is missing.
+fn start_with_slow_fsync(delay: Duration) -> Option<BrokerProcess> {
     if Command::new("strace").arg("-V").output().is_err() {
         skip(Missing::Program, "strace is not installed");
         return None;
     }
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let mut command = Command::new("strace");
-    let inject = format!("inject=fdatasync:delay_enter={}", FSYNC_DELAY.as_micros());
+    let inject = format!("inject=fdatasync:delay_enter={}", delay.as_micros());
     // With `-D`, the broker remains a direct child, so the test can kill it.
     command.args(["-D", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", &inject, ottla_path()]);
     Some(BrokerProcess::start_in_directory(command, directory))
@@ -38,7 +38,7 @@ async fn time_to_produce(cluster: &Cluster, topic: &str, acks: Acks) -> Duration
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acks_all_waits_for_fsync_unless_topic_overrides_durability() {
-    let Some(broker) = start_with_slow_fsync() else { return };
+    let Some(broker) = start_with_slow_fsync(FSYNC_DELAY) else { return };
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, "safe", 1, &[]).await;
     create_topic(&cluster, "fast", 1, &[("ottla.durability", "kafka")]).await;
@@ -49,9 +49,27 @@ async fn acks_all_waits_for_fsync_unless_topic_overrides_durability() {
     assert!(time_to_produce(&cluster, "counted", Acks::Leader).await >= FSYNC_DELAY);
 }
 
+#[tokio::test]
+async fn lone_producer_on_a_slow_disk_gets_a_journal() {
+    let Some(broker) = start_with_slow_fsync(Duration::from_millis(6)) else { return };
+    if !storage::Disk::benefits_from_journal(&storage::OsDisk, &broker.data_dir()) {
+        return skip(Missing::FileSystem, "the broker uses no journal on this file system");
+    }
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    create_topic(&cluster, "orders", 1, &[]).await;
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    for _ in 0..5_000 {
+        producer.send("orders", 0, &[record("value")]).await.unwrap();
+        if broker.log().contains("journal created") {
+            return;
+        }
+    }
+    panic!("no journal was created:\n{}", broker.log());
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn offset_commit_waits_for_fsync() {
-    let Some(broker) = start_with_slow_fsync() else { return };
+    let Some(broker) = start_with_slow_fsync(FSYNC_DELAY) else { return };
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, "read", 1, &[("ottla.durability", "kafka")]).await;
     Producer::new(&cluster, Acks::All, Codec::None).send("read", 0, &[record("a")]).await.unwrap();

@@ -11,6 +11,7 @@ mod schema_validation;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,7 +31,7 @@ use crate::coordinator::{TxnProducer, TxnSupport};
 use crate::disk_pool::WriterClass;
 use crate::error::{AppendFailure, AppendRejection, append_failure};
 use crate::partition::{
-    AppendJob, DurabilityResult, Partition, Partitions, ResponseIndex, append_batches, try_append_inline,
+    AppendJob, DurabilityResult, Partition, Partitions, ResponseIndex, Sender, append_batches, try_append_inline,
 };
 use current_leader::add_current_leaders;
 use producer_limit::admit_producer;
@@ -66,7 +67,9 @@ pub(crate) fn handle(
     let (response, mut jobs) = resolve(&context, request, transactional_id.as_deref());
     let needs_schemas = jobs.iter().any(|job| job.partition.needs_schema_check());
     let is_ready = transactional_id.is_none() && !may_produce_message_sets(context.version) && !needs_schemas;
-    if is_ready && (jobs.is_empty() || try_append_inline(&mut jobs, acks == ACKS_ALL)) {
+    let is_pipelining = context.connection.is_pipelining.load(Ordering::Relaxed);
+    let sender = Sender { id: Arc::as_ptr(&context.connection).addr(), is_pipelining };
+    if is_ready && (jobs.is_empty() || try_append_inline(&mut jobs, acks == ACKS_ALL, sender)) {
         return HandlerStart::Ready(respond(&context, response, jobs, acks, timeout_ms));
     }
     HandlerStart::Pending(async move {
@@ -80,7 +83,7 @@ pub(crate) fn handle(
         if let Some(transactional_id) = transactional_id {
             verify_transactions(&context, transactional_id, &mut response, &mut jobs).await;
         }
-        if !jobs.is_empty() && (is_ready || !try_append_inline(&mut jobs, acks == ACKS_ALL)) {
+        if !jobs.is_empty() && (is_ready || !try_append_inline(&mut jobs, acks == ACKS_ALL, sender)) {
             jobs = append_batches(jobs, acks == ACKS_ALL).await;
         }
         respond(&context, response, jobs, acks, timeout_ms)

@@ -10,7 +10,8 @@ use state::cluster::SHARE_STATE_TOPIC;
 use storage::{AppendError, AppendOrigin, LogAppendInfo, PartitionLog, TransactionCheck};
 use tokio::sync::oneshot;
 
-use super::flushing::flusher::FlushReason;
+use super::flushing::flusher::{FlushReason, ReservedRound};
+use super::flushing::lone_producer::Sender;
 use super::replica::leader_state::CommitWaiter;
 use super::{DurabilityResult, Partition, TrafficMetric};
 use crate::clock::wall_ms;
@@ -84,13 +85,27 @@ impl AppendJob {
 }
 
 /// Appends the batches in order on the current async worker, if that is quick and not expected to block on a flush.
-/// Returns whether all were attempted; pass the rest to [`append_batches`].
-pub(crate) fn try_append_inline(jobs: &mut [AppendJob], acks_all: bool) -> bool {
+/// Returns whether all were attempted; pass the rest to [`append_batches`]. A lone producer's batch is flushed too.
+pub(crate) fn try_append_inline(jobs: &mut [AppendJob], acks_all: bool, sender: Sender) -> bool {
     // Acquire the permit before calling `can_append_inline`, which takes locks that a stalled flush may hold. The
     // permit limits how many async workers can block on the disk.
     let permit = InlineWritePermit::try_acquire();
-    let is_inline = permit.is_some() && can_append_inline(jobs);
-    is_inline && append_all(jobs, AppendOrigin::ClientNonBlocking, acks_all)
+    if permit.is_none() || !can_append_inline(jobs) {
+        return false;
+    }
+    let round = match jobs {
+        // The followers' fetches would wait on this worker, and their flushes would then follow the leader's.
+        [AppendJob { partition, .. }]
+            if !partition.is_replicated()
+                && partition.waits_for_disk(AckCondition { acks_all, needs_flush: false }) =>
+        {
+            partition.dir().flusher.reserve_round(sender, partition.dir().pacer.typical_latency())
+        }
+        _ => None,
+    };
+    let is_complete = append_all(jobs, AppendOrigin::ClientNonBlocking, acks_all);
+    round.into_iter().for_each(ReservedRound::run);
+    is_complete
 }
 
 /// Appends the remaining batches on a blocking thread.

@@ -36,6 +36,7 @@ pub(crate) use deletion::Trim;
 pub(crate) use flushing::checkpoints::run_checkpointer;
 pub(crate) use flushing::flusher::{FLUSH_STATS, Flusher};
 pub(crate) use flushing::journal::run_journal;
+pub(crate) use flushing::lone_producer::Sender;
 pub(crate) use log_dirs::dir_moves::run_dir_moves;
 pub(crate) use log_dirs::disk_space::DiskSpace;
 pub(crate) use log_dirs::disk_stall::run_disk_watchdog;

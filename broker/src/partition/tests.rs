@@ -3,7 +3,7 @@
 use super::fixture::{DEADLINE, Fixture, FlushMode, idempotent_record, record};
 use super::*;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use protocol::records::{BatchBuilder, Codec};
 use storage::{AppendError, LogAppendInfo, SharedLimits, TransactionCheck};
@@ -12,6 +12,8 @@ use tokio::time::timeout;
 
 use crate::error::AppendRejection;
 
+const PIPELINING: Sender = Sender { id: 1, is_pipelining: true };
+
 fn job(fixture: &Fixture, batch: bytes::Bytes) -> AppendJob {
     AppendJob::new(Arc::clone(&fixture.partition), batch, ResponseIndex::default())
 }
@@ -19,7 +21,7 @@ fn job(fixture: &Fixture, batch: bytes::Bytes) -> AppendJob {
 /// Appends inline if possible, like the Produce handler.
 async fn try_append(fixture: &Fixture, batch: bytes::Bytes, durable: bool) -> Result<PendingAppend, AppendRejection> {
     let mut jobs = vec![job(fixture, batch)];
-    if !try_append_inline(&mut jobs, durable) {
+    if !try_append_inline(&mut jobs, durable, PIPELINING) {
         jobs = append_batches(jobs, durable).await;
     }
     jobs.remove(0).result.unwrap()
@@ -72,11 +74,11 @@ async fn inline_append_leaves_large_decompression_to_blocking_threads() {
     append(&fixture, record(), false).await;
     let in_a_worker = tokio::spawn(async move {
         let mut jobs = Vec::from([1_000, 20_000_000, 2_000].map(|count| job(&fixture, compressed_zeros(count))));
-        let (started, mut all_attempted) = (Instant::now(), try_append_inline(&mut jobs, false));
+        let (started, mut all_attempted) = (Instant::now(), try_append_inline(&mut jobs, false, PIPELINING));
         // Retry, because other tests in this process may hold every `InlineWritePermit`.
         while jobs[0].result.is_none() && started.elapsed() < DEADLINE {
             tokio::task::yield_now().await;
-            all_attempted = try_append_inline(&mut jobs, false);
+            all_attempted = try_append_inline(&mut jobs, false, PIPELINING);
         }
         let attempted: Vec<_> = jobs.iter().map(|job| job.result.is_some()).collect();
         assert_eq!((all_attempted, attempted), (false, vec![true, false, false]));
@@ -116,6 +118,46 @@ async fn record_is_not_readable_before_the_flush_that_its_producer_awaits() {
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     timeout(DEADLINE, fetch.wait()).await.expect("the flush wakes the fetch");
     assert_eq!(fixture.partition.high_watermark(), 3);
+}
+
+fn reserve_round(fixture: &Fixture) -> flushing::flusher::ReservedRound {
+    let (sender, started) = (Sender { id: 1, is_pipelining: false }, Instant::now());
+    let mut attempts = std::iter::repeat_with(|| fixture.partition.dir().flusher.reserve_round(sender, Duration::ZERO));
+    attempts.by_ref().take_while(|_| started.elapsed() < DEADLINE).flatten().next().unwrap()
+}
+
+#[tokio::test]
+async fn lone_producer_is_acknowledged_only_by_its_own_successful_flush() {
+    let fixture = Fixture::new(0);
+    for (mode, result) in [(FlushMode::Succeed, Ok(())), (FlushMode::Fail, Err(ErrorCode::KAFKA_STORAGE_ERROR))] {
+        let round = reserve_round(&fixture);
+        fixture.disk.set_flush_mode(mode);
+        let mut durable_rx = append(&fixture, record(), true).await.1.unwrap();
+        assert_eq!(durable_rx.try_recv(), Err(TryRecvError::Empty));
+        round.run();
+        assert_eq!(durable_rx.try_recv(), Ok(result));
+        assert_eq!((fixture.partition.log().flushed_offset(), fixture.partition.high_watermark()), (1, 1));
+    }
+}
+
+#[tokio::test]
+async fn flusher_takes_what_a_reserved_round_leaves() {
+    let fixture = Fixture::new(0);
+    let other = fixture.open_partition(1);
+    for is_run in [false, true] {
+        let round = reserve_round(&fixture);
+        let jobs =
+            vec![job(&fixture, record()), AppendJob::new(Arc::clone(&other), record(), ResponseIndex::default())];
+        let jobs = append_batches(jobs, true).await;
+        if is_run {
+            round.run()
+        } else {
+            drop(round)
+        }
+        for job in jobs {
+            assert_eq!(timeout(DEADLINE, job.result.unwrap().unwrap().1.unwrap()).await.unwrap(), Ok(Ok(())));
+        }
+    }
 }
 
 /// Blocks a background flush, and checks that the flush for an acks=all append still starts. Otherwise offset commits

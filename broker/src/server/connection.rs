@@ -9,6 +9,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -268,6 +269,7 @@ async fn serve_requests<R: ReadHalf, W: WriteHalf + Send>(
         };
         let traffic = info.metrics.listener();
         traffic.incoming_bytes.add(frame.bytes.len() as u64 + LENGTH_BYTES);
+        info.is_pipelining.store(!responses.is_empty(), Ordering::Relaxed);
         responses.on_request(frame.bytes.len());
         let response = match start_request(broker, info, frame, responses).await? {
             EncodedOutcome::Respond(response) => QueuedResponse::Ready(response),

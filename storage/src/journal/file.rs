@@ -29,9 +29,6 @@ const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];
 /// The part of a header block that the checksum covers. It is one sector, which disks write atomically.
 const HEADER_BYTES: usize = SECTOR_BYTES;
 const RING_START: u64 = 2 * BLOCK_BYTES as u64;
-/// While a new journal file is filled, it is flushed at intervals of this many bytes. One flush of the whole
-/// file would delay the flushes of running requests.
-const FILL_SYNC_BYTES: u64 = 2 << 20;
 
 /// The journal's parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,13 +92,14 @@ impl JournalFile {
     /// must fsync the directory.
     ///
     /// The ring buffer is filled with [`FILLER`]. Preallocation is not enough, because the first write to a preallocated
-    /// block changes file system metadata, which a flush then has to write too.
+    /// block changes file system metadata, which a flush then has to write too. It is written and flushed in pieces, whose
+    /// sizes `next_piece` returns; `None` cancels.
     pub(super) fn create(
         disk: &dyn Disk,
         path: &Path,
         size_bytes: u64,
         tail: u64,
-        is_cancelled: impl Fn() -> bool,
+        mut next_piece: impl FnMut() -> Option<u64>,
     ) -> io::Result<JournalFile> {
         let capacity = size_bytes.saturating_sub(RING_START).max(1).next_multiple_of(BLOCK_BYTES as u64);
         let (file, end) = (disk.open_uncached(path)?, RING_START + capacity);
@@ -109,18 +107,19 @@ impl JournalFile {
         file.reserve(0, end)?;
         let mut filler = AlignedBuffer::new(FRAME_MAX_BYTES);
         filler.bytes()[RING_START as usize..].fill(FILLER);
-        for position in (0..end).step_by(FRAME_MAX_BYTES) {
-            if is_cancelled() {
-                return Err(io::ErrorKind::Interrupted.into());
+        let mut position = 0;
+        while position < end {
+            let piece_bytes = next_piece().ok_or(io::ErrorKind::Interrupted)?.max(RING_START);
+            let piece_end = position + piece_bytes.min(end - position).next_multiple_of(BLOCK_BYTES as u64);
+            while position < piece_end {
+                let length = (piece_end - position).min(FRAME_MAX_BYTES as u64);
+                file.write_at(&filler.bytes()[..length as usize], position)?;
+                // Only the header blocks stay zero.
+                filler.bytes()[..RING_START as usize].fill(FILLER);
+                position += length;
             }
-            file.write_at(&filler.bytes()[..(end - position).min(FRAME_MAX_BYTES as u64) as usize], position)?;
-            // Only the header blocks stay zero.
-            filler.bytes()[..RING_START as usize].fill(FILLER);
-            if (position + FRAME_MAX_BYTES as u64).is_multiple_of(FILL_SYNC_BYTES) {
-                file.sync()?;
-            }
+            file.sync()?;
         }
-        file.sync()?;
         // Use `RandomState` to get a random salt; its keys come from the operating system's random source.
         let (salt, boot_id) = (RandomState::new().hash_one(tail), disk.boot_id().unwrap_or_default().into_bytes());
         let journal = JournalFile { file, header: Header { salt, capacity, tail, boot_id, end: None } };

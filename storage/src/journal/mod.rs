@@ -156,6 +156,15 @@ impl Journal {
     /// # Errors
     /// [`StorageError::Closed`] after a shutdown has begun, or an I/O error. The journal then stays inactive.
     pub fn create(&self, size_bytes: u64) -> Result<(), StorageError> {
+        self.create_in_pieces(size_bytes, || size_bytes)
+    }
+
+    /// Like [`Journal::create`]. One flush of the whole file would delay those of running requests, so `next_piece` may
+    /// pause, and returns how many bytes to write and flush next.
+    ///
+    /// # Errors
+    /// As for [`Journal::create`].
+    pub fn create_in_pieces(&self, size_bytes: u64, mut next_piece: impl FnMut() -> u64) -> Result<(), StorageError> {
         let _maintenance = lock(&self.maintenance);
         self.state.check()?;
         let is_shut_down = || self.is_shut_down.load(Ordering::Acquire);
@@ -166,7 +175,8 @@ impl Journal {
             return Ok(());
         }
         let (disk, path, start) = (&*self.disk, self.path(), self.written_bytes());
-        let created = JournalFile::create(disk, &path, size_bytes, start, is_shut_down).and_then(|file| {
+        let unless_shut_down = || (!is_shut_down()).then(&mut next_piece);
+        let created = JournalFile::create(disk, &path, size_bytes, start, unless_shut_down).and_then(|file| {
             disk.sync_dir(&self.dir)?;
             format_version::add_journal(disk, &self.dir)?;
             Ok(Arc::new(file))

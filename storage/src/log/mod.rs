@@ -382,32 +382,30 @@ impl PartitionLog {
         self.segments().iter().rev().map(|segment| (segment.base_offset(), segment.last_append_ms())).collect()
     }
 
-    /// Writes unflushed data back to the disk in chunks, calling `pause` after each. This shortens the next flush, and
-    /// keeps one large writeback from delaying flushes of other files.
+    /// Writes unflushed data back to the disk in pieces. This shortens the next flush, and keeps one large writeback from
+    /// delaying flushes of other files. `next_piece` may pause, and returns the size of the next piece.
     ///
     /// # Errors
     /// As for [`PartitionLog::flush`].
-    pub fn write_back(&self, mut pause: impl FnMut()) -> Result<(), StorageError> {
+    pub fn write_back(&self, mut next_piece: impl FnMut() -> u64) -> Result<(), StorageError> {
         let segments = self.segments();
         let Some(active) = segments.last() else { return Ok(()) };
         let end = active.size();
         let mut position = end.saturating_sub(self.unflushed_bytes());
         while position < end {
-            {
-                // Exclude concurrent flushes. The kernel reports a writeback error only once, so a concurrent flush
-                // would miss the error and succeed.
-                let _flush_guard = lock(&self.flush_lock);
-                if self.deleted.load(Ordering::Acquire) {
-                    return Ok(());
-                }
-                let next = active.write_back(&*self.shared.disk, position)?;
-                if next <= position {
-                    // The writeback made no progress, because the rest of the segment was truncated meanwhile.
-                    return Ok(());
-                }
-                position = next;
+            let length = next_piece();
+            // Exclude concurrent flushes. The kernel reports a writeback error only once, so a concurrent flush would
+            // miss the error and succeed.
+            let _flush_guard = lock(&self.flush_lock);
+            if self.deleted.load(Ordering::Acquire) {
+                return Ok(());
             }
-            pause();
+            let next = active.write_back(&*self.shared.disk, position, length)?;
+            if next <= position {
+                // The writeback made no progress, because the rest of the segment was truncated meanwhile.
+                return Ok(());
+            }
+            position = next;
         }
         Ok(())
     }

@@ -8,16 +8,11 @@ use crate::StorageError;
 use crate::disk::Disk;
 use crate::mutex::lock;
 
-/// The number of bytes that one writeback call sends from the page cache to disk. This bounds how long other disk
-/// operations are delayed.
-const WRITEBACK_CHUNK_BYTES: u64 = 2 << 20;
-
 impl Segment {
-    /// Writes one chunk of appended data, starting at `position`, from the page cache to disk. Returns the start of the
-    /// next chunk.
-    pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
+    /// Writes up to `length` appended bytes at `position` from the page cache to disk. Returns where they end.
+    pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64, length: u64) -> Result<u64, StorageError> {
         let _syncing = lock(&self.sync_lock);
-        let end = self.size().min(position + WRITEBACK_CHUNK_BYTES);
+        let end = self.size().min(position + length);
         self.file(disk)?.write_back(position..end).map_err(StorageError::io("flush", &self.path))?;
         Ok(end)
     }

@@ -17,7 +17,7 @@ pub(super) fn spawn_flush_thread(run: impl FnOnce() + Send + 'static) -> std::io
     std::thread::Builder::new().name("flusher".into()).stack_size(STACK_BYTES).spawn(run)
 }
 
-/// Calls one flush function for tasks of type `T`. One thread owns the pool and submits all tasks.
+/// Calls one flush function for tasks of type `T`. One thread owns the pool, and only it adds threads.
 pub(super) struct FlushPool<T> {
     shared: Arc<Shared<T>>,
     threads: Vec<JoinHandle<()>>,
@@ -35,6 +35,8 @@ struct Shared<T> {
 struct Tasks<T> {
     queued: VecDeque<T>,
     running: usize,
+    /// The threads that wait for a task.
+    idle_threads: usize,
     is_shut_down: bool,
 }
 
@@ -42,11 +44,15 @@ impl<T: Send + 'static> FlushPool<T> {
     pub(in crate::partition) fn new(flush: impl Fn(T) + Send + Sync + 'static) -> FlushPool<T> {
         let shared = Shared {
             flush: Box::new(flush),
-            tasks: Mutex::new(Tasks { queued: VecDeque::new(), running: 0, is_shut_down: false }),
+            tasks: Mutex::new(Tasks { queued: VecDeque::new(), running: 0, idle_threads: 0, is_shut_down: false }),
             work_available: Condvar::new(),
             all_finished: Condvar::new(),
         };
         FlushPool { shared: Arc::new(shared), threads: Vec::new() }
+    }
+
+    pub(super) fn handle(&self) -> PoolHandle<T> {
+        PoolHandle(Arc::clone(&self.shared))
     }
 
     /// Runs the tasks and waits for them. The calling thread takes part, so a single task wakes no other thread.
@@ -110,12 +116,31 @@ impl<T: Send + 'static> FlushPool<T> {
     }
 }
 
+/// Lets other threads than the owner start tasks.
+pub(super) struct PoolHandle<T>(Arc<Shared<T>>);
+
+impl<T> PoolHandle<T> {
+    /// Starts the task if a thread is idle, and otherwise returns it.
+    pub(super) fn try_start(&self, task: T) -> Option<T> {
+        let mut tasks = lock(&self.0.tasks);
+        if tasks.is_shut_down || tasks.idle_threads <= tasks.queued.len() {
+            return Some(task);
+        }
+        tasks.queued.push_back(task);
+        drop(tasks);
+        self.0.work_available.notify_one();
+        None
+    }
+}
+
 impl<T> Shared<T> {
     fn run_until_shutdown(&self) {
         loop {
             let is_idle = |tasks: &mut Tasks<T>| tasks.queued.is_empty() && !tasks.is_shut_down;
-            let tasks = self.work_available.wait_while(lock(&self.tasks), is_idle);
-            let tasks = tasks.unwrap_or_else(PoisonError::into_inner);
+            let mut tasks = lock(&self.tasks);
+            tasks.idle_threads += 1;
+            let mut tasks = self.work_available.wait_while(tasks, is_idle).unwrap_or_else(PoisonError::into_inner);
+            tasks.idle_threads -= 1;
             if tasks.is_shut_down {
                 return;
             }
@@ -143,7 +168,7 @@ mod tests {
     use std::sync::Barrier;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc::{Receiver, channel};
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
 
     use super::*;
 
@@ -160,6 +185,23 @@ mod tests {
             assert_eq!(finished.load(Ordering::SeqCst), round * CONCURRENT_FLUSHES);
         }
         pool.shut_down();
+    }
+
+    #[test]
+    fn handle_starts_a_task_only_on_an_idle_thread() {
+        let (report, finished) = channel();
+        let mut pool = FlushPool::new(move |task: u32| report.send(task).unwrap());
+        let (handle, deadline) = (pool.handle(), Duration::from_secs(30));
+        assert_eq!(handle.try_start(1), Some(1));
+        pool.start(vec![2]);
+        assert_eq!(finished.recv_timeout(deadline), Ok(2));
+        let started = Instant::now();
+        while handle.try_start(3).is_some() && started.elapsed() < deadline {
+            std::thread::yield_now();
+        }
+        assert_eq!(finished.recv_timeout(deadline), Ok(3));
+        pool.shut_down();
+        assert_eq!(handle.try_start(4), Some(4));
     }
 
     #[test]

@@ -10,20 +10,23 @@
 //! running large one.
 //!
 //! A flush is "awaited" if a request waits for it. Other appends (acks=0 and acks=1) are flushed within
-//! [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate threads write them a few megabytes at a time and
-//! yield to awaited flushes. If both kinds shared a round, awaited flushes would wait for all bulk data, which takes
+//! [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate threads write them in pieces that
+//! `pacer.rs` sizes. If both kinds shared a round, awaited flushes would wait for all bulk data, which takes
 //! seconds on a slow disk.
+//!
+//! A lone producer runs the round on its own thread (`lone_producer.rs`).
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use storage::{Journal, PartitionLog, StorageError};
 use tracing::error;
 
-use super::flush_pool::{FlushPool, spawn_flush_thread};
+use super::flush_pool::{FlushPool, PoolHandle, spawn_flush_thread};
 use super::flush_schedule::FlushSchedule;
+use super::lone_producer::{LoneProducer, Sender};
 use crate::instruments::{Counter, Histogram};
 use crate::mutex::lock;
 use crate::partition::Partition;
@@ -39,10 +42,8 @@ pub(in crate::partition) const BACKGROUND_MAX_BYTES: u64 = 16 << 20;
 /// The limit applies to one batch, not to a partition's unflushed total. The total grows whenever flushing is slow, and
 /// bypassing the journal would then keep flushing slow.
 const SMALL_BATCH_MAX_BYTES: u64 = 32 << 10;
-/// A background flush of more than this many bytes first writes the data out in pieces.
-const INCREMENTAL_WRITE_BYTES: u64 = 2 << 20;
-/// The longest that a background flush pauses after each piece, to give way to flushes that requests wait for.
-const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// After this long, a background flush writes large pieces, although they delay awaited flushes.
+const PACING_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// Flush metrics.
 pub(crate) struct FlushStats {
@@ -100,17 +101,16 @@ pub(crate) struct Flusher {
 struct Lane {
     queue: Mutex<Queue>,
     changed: Condvar,
-    /// Signaled when a round of flushes (one group commit) ends, and when the last large flush does.
-    round_finished: Condvar,
+    /// Where large flushes run, once the flush thread has started.
+    large: OnceLock<PoolHandle<Task>>,
 }
 
 struct Queue {
     immediate: Vec<Task>,
     scheduled: FlushSchedule<Task>,
-    /// Whether a round of flushes (one group commit) is running.
+    /// Whether the flush thread is running a round. It then looks at the queue without being woken.
     is_busy: bool,
-    /// The large flushes that have been started and have not finished. They can outlast their round.
-    large_flushes: usize,
+    lone_producer: LoneProducer,
     stopping: bool,
 }
 
@@ -120,7 +120,7 @@ impl Default for Queue {
             immediate: Vec::new(),
             scheduled: FlushSchedule::new(BACKGROUND_INTERVAL, Instant::now()),
             is_busy: false,
-            large_flushes: 0,
+            lone_producer: LoneProducer::default(),
             stopping: false,
         }
     }
@@ -136,12 +136,9 @@ impl Flusher {
     pub(crate) fn start() -> std::io::Result<(Flusher, JoinHandle<()>)> {
         let flusher = Flusher { awaited: Arc::default(), background: Arc::default() };
         let (awaited, background) = (Arc::clone(&flusher.awaited), Arc::clone(&flusher.background));
-        let background_thread = spawn_flush_thread({
-            let awaited = Arc::clone(&awaited);
-            move || background.run(Some(awaited))
-        })?;
+        let background_thread = spawn_flush_thread(move || background.run())?;
         let main_thread = spawn_flush_thread(move || {
-            awaited.run(None);
+            awaited.run();
             if background_thread.join().is_err() {
                 error!("the background flush thread panicked; some records may not have been flushed");
             }
@@ -165,14 +162,30 @@ impl Flusher {
                 should_wake |= queue.scheduled.push(slot_number(&task.0), task, now);
             }
         } else {
-            should_wake = queue.immediate.is_empty();
-            queue.immediate.extend(tasks);
+            let was_empty = queue.immediate.is_empty();
+            queue.immediate.extend(tasks.filter_map(|task| lane.try_start_large(task)));
+            should_wake = was_empty && !queue.immediate.is_empty();
         }
-        // Wake the flush thread only if the queue was empty. Otherwise it has already been woken, or takes the tasks
-        // after its current group commit.
+        // Wake the flush thread only if the queue was empty. Otherwise it has already been woken. Unlock first, or it
+        // would wake only to wait for the lock.
+        should_wake &= !queue.is_busy && !queue.lone_producer.is_flushing();
+        drop(queue);
         if should_wake {
             lane.changed.notify_one();
         }
+    }
+
+    /// Reserves the next round for a request that is about to append, if its producer is alone. `latency` is the usual time
+    /// of a flush.
+    pub(in crate::partition) fn reserve_round(&self, sender: Sender, latency: Duration) -> Option<ReservedRound> {
+        let mut queue = lock(&self.awaited.queue);
+        let is_idle = !queue.is_busy && !queue.lone_producer.is_flushing() && queue.immediate.is_empty();
+        (queue.lone_producer.observe(sender, latency) && is_idle && !queue.stopping).then(|| {
+            if queue.lone_producer.start() {
+                self.awaited.changed.notify_one();
+            }
+            ReservedRound(Arc::clone(&self.awaited))
+        })
     }
 
     /// Flushes what is queued and ends the threads.
@@ -180,6 +193,31 @@ impl Flusher {
         for lane in [&self.awaited, &self.background] {
             lock(&lane.queue).stopping = true;
             lane.changed.notify_one();
+        }
+    }
+}
+
+/// Keeps the flush thread from starting a round. When this is dropped, the thread takes whatever is queued.
+pub(in crate::partition) struct ReservedRound(Arc<Lane>);
+
+impl ReservedRound {
+    /// Runs the round on this thread if it is one small flush. Blocks on the disk.
+    pub(in crate::partition) fn run(self) {
+        let tasks = match &mut lock(&self.0.queue).immediate {
+            tasks if tasks.len() == 1 && !is_large_and_awaited(&tasks[0]) => std::mem::take(tasks),
+            _ => return,
+        };
+        FLUSH_STATS.batch.record(1);
+        commit_small(tasks).into_iter().for_each(run_task);
+    }
+}
+
+impl Drop for ReservedRound {
+    fn drop(&mut self) {
+        let mut queue = lock(&self.0.queue);
+        queue.lone_producer.finish();
+        if queue.stopping || !queue.immediate.is_empty() {
+            self.0.changed.notify_one();
         }
     }
 }
@@ -192,10 +230,20 @@ fn slot_number(partition: &Partition) -> u32 {
 }
 
 impl Lane {
-    /// Flushes the queued partitions, one group at a time, until stopped. These flushes give way to those of
-    /// `priority_lane`.
-    fn run(self: &Arc<Self>, priority_lane: Option<Arc<Lane>>) {
-        let mut pools = LanePools::new(Arc::clone(self), priority_lane);
+    /// Starts a large flush at once if a thread is idle, since a round would only pass it on. Otherwise returns the task.
+    fn try_start_large(&self, task: Task) -> Option<Task> {
+        let Some(pool) = self.large.get().filter(|_| is_large_and_awaited(&task)) else { return Some(task) };
+        let refused = pool.try_start(task);
+        if refused.is_none() {
+            FLUSH_STATS.batch.record(1);
+        }
+        refused
+    }
+
+    /// Flushes the queued partitions, one group at a time, until stopped.
+    fn run(&self) {
+        let mut pools = LanePools::new();
+        let _ = self.large.set(pools.large.handle());
         loop {
             let (round, stopping) = self.next_round();
             if !round.is_empty() {
@@ -214,111 +262,100 @@ impl Lane {
     fn next_round(&self) -> (Vec<Task>, bool) {
         let mut queue = lock(&self.queue);
         queue.is_busy = false;
-        self.round_finished.notify_all();
         loop {
             let now = Instant::now();
-            let mut round = std::mem::take(&mut queue.immediate);
-            if queue.stopping {
-                round.extend(queue.scheduled.take_all());
-            } else {
-                round.extend(queue.scheduled.take_due(now));
+            if !queue.lone_producer.is_flushing() {
+                let mut round = std::mem::take(&mut queue.immediate);
+                if queue.stopping {
+                    round.extend(queue.scheduled.take_all());
+                } else {
+                    round.extend(queue.scheduled.take_due(now));
+                }
+                if queue.stopping || !round.is_empty() {
+                    queue.is_busy = true;
+                    return (round, queue.stopping);
+                }
             }
-            if queue.stopping || !round.is_empty() {
-                queue.is_busy = true;
-                return (round, queue.stopping);
-            }
-            queue = match queue.scheduled.next_due() {
+            // Only the background has a schedule, and only awaited flushes have a lone producer.
+            queue = match queue.lone_producer.check().or(queue.scheduled.next_due().map(|due| due - now)) {
                 None => self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner),
-                Some(due) => self.changed.wait_timeout(queue, due - now).unwrap_or_else(PoisonError::into_inner).0,
+                Some(timeout) => self.changed.wait_timeout(queue, timeout).unwrap_or_else(PoisonError::into_inner).0,
             };
         }
-    }
-
-    /// Waits until this queue has no flushes pending or running, for at most `PAUSE_MAX`.
-    fn wait_until_idle(&self) {
-        let is_busy = |queue: &mut Queue| queue.is_busy || queue.large_flushes > 0 || !queue.immediate.is_empty();
-        drop(self.round_finished.wait_timeout_while(lock(&self.queue), PAUSE_MAX, is_busy));
     }
 }
 
 /// The threads of one flush queue. Large and small flushes have separate pools, so that a group commit can wait for
 /// only the small ones.
 struct LanePools {
-    lane: Arc<Lane>,
     small: FlushPool<Task>,
     large: FlushPool<Task>,
 }
 
 impl LanePools {
-    /// Creates the flush thread pools of one lane (a flush queue). If `priority_lane` is given, a partition with much
-    /// unflushed data is written in pieces, with a pause after each piece while that lane is busy.
-    fn new(lane: Arc<Lane>, priority_lane: Option<Arc<Lane>>) -> LanePools {
+    fn new() -> LanePools {
         // Only one partition at a time writes a large amount of unflushed data, to keep the disk queue short.
         let backlog_lock = Mutex::new(());
         let small = FlushPool::new(move |task: Task| {
-            let log = task.0.log();
-            if let Some(priority_lane) = &priority_lane
-                && log.unflushed_bytes() > INCREMENTAL_WRITE_BYTES
-            {
+            let (log, pacer) = (task.0.log(), &task.0.dir().pacer);
+            if task.1 != FlushReason::Awaited && log.unflushed_bytes() > pacer.piece_bytes() {
+                let started = Instant::now();
                 let _guard = lock(&backlog_lock);
                 // Ignore a disk error here, because the flush in `run_task` reports it.
-                let _ = log.write_back(|| priority_lane.wait_until_idle());
+                let _ = log.write_back(pacer.pieces(|| started.elapsed() > PACING_TIME_MAX));
             }
             run_task(task);
         });
-        let own_lane = Arc::clone(&lane);
-        let large = FlushPool::new(move |task: Task| {
-            run_task(task);
-            let mut queue = lock(&own_lane.queue);
-            queue.large_flushes -= 1;
-            if queue.large_flushes == 0 {
-                own_lane.round_finished.notify_all();
-            }
-        });
-        LanePools { lane, small, large }
+        LanePools { small, large: FlushPool::new(run_task) }
     }
 
     /// Runs one group commit. Large flushes that a request waits for are only started; all other tasks are complete
     /// when this returns.
     fn run_round(&mut self, tasks: Vec<Task>) {
         let (large, small): (Vec<_>, Vec<_>) = tasks.into_iter().partition(is_large_and_awaited);
-        if !large.is_empty() {
-            lock(&self.lane.queue).large_flushes += large.len();
-            self.large.start(large);
-        }
-        let (journaled, mut remaining): (Vec<_>, Vec<_>) = small.into_iter().partition(route_to_journal);
-        if !journaled.is_empty() {
-            remaining.extend(commit_to_journal(journaled));
-        }
-        self.small.run(remaining);
+        self.large.start(large);
+        self.small.run(commit_small(small));
     }
+}
+
+/// Makes durable what the journal can take, and returns the other tasks.
+fn commit_small(mut tasks: Vec<Task>) -> Vec<Task> {
+    let mut remaining: Vec<_> = tasks.extract_if(.., |task| !route_to_journal(task)).collect();
+    if !tasks.is_empty() {
+        remaining.append(&mut commit_to_journal(tasks));
+    }
+    remaining
 }
 
 fn run_task((partition, reason): Task) {
     let _awaited_flush = (reason == FlushReason::Awaited).then(|| lock(&partition.queued_flushes.awaited_flush));
     // Clear the flag before flushing, so that later appends request another flush.
     partition.queued_flushes.clear(reason);
+    let (is_small, started) = (!is_large(partition.log()), Instant::now());
     flush(&partition);
+    if reason == FlushReason::Awaited {
+        let (dir, ended) = (partition.dir(), Instant::now());
+        dir.pacer.record_awaited(started, ended);
+        if is_small && !dir.log_dir.journal().is_active() {
+            dir.journal_signals.record_small_flush(ended - started);
+        }
+    }
 }
 
 fn is_large_and_awaited((partition, reason): &Task) -> bool {
-    let log = partition.log();
-    *reason == FlushReason::Awaited
-        && (log.last_batch_bytes() > SMALL_BATCH_MAX_BYTES || log.undurable_bytes() > Journal::ENTRY_MAX_BYTES)
+    *reason == FlushReason::Awaited && is_large(partition.log())
 }
 
-/// Whether this small flush should go through the write-ahead journal. If no journal exists yet, counts the flush
-/// towards the threshold for creating a journal.
+fn is_large(log: &PartitionLog) -> bool {
+    log.last_batch_bytes() > SMALL_BATCH_MAX_BYTES || log.undurable_bytes() > Journal::ENTRY_MAX_BYTES
+}
+
+/// Whether this small flush should go through the write-ahead journal.
 fn route_to_journal((partition, reason): &Task) -> bool {
     // A journal commit leaves the segment unflushed, so its file could not be closed.
-    if *reason != FlushReason::Awaited || partition.log().has_too_many_open_files() {
-        return false;
-    }
-    let is_active = partition.log().journal().is_active();
-    if !is_active {
-        partition.dir().journal_signals.record_small_flush();
-    }
-    is_active
+    *reason == FlushReason::Awaited
+        && !partition.log().has_too_many_open_files()
+        && partition.log().journal().is_active()
 }
 
 /// Makes the partitions durable with one journal commit, and returns those that must flush their segments instead.
@@ -328,8 +365,10 @@ fn commit_to_journal(mut tasks: Vec<Task>) -> Vec<Task> {
     let started = Instant::now();
     let logs: Vec<&PartitionLog> = tasks.iter().map(|(partition, _)| partition.log()).collect();
     let mut durable_offsets = PartitionLog::commit_to_journal(&logs).into_iter();
-    FLUSH_STATS.latency.record_time(started.elapsed());
+    let ended = Instant::now();
+    FLUSH_STATS.latency.record_time(ended - started);
     if let Some((partition, _)) = tasks.first() {
+        partition.dir().pacer.record_awaited(started, ended);
         partition.dir().journal_signals.record_commit(partition.dir().log_dir.journal());
     }
     tasks.retain(|(partition, _)| {

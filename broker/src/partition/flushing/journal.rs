@@ -1,8 +1,8 @@
 //! Decides when the log directory has a write-ahead journal, which makes appends to many partitions durable with one
 //! flush, and runs the journal's checkpoints.
 //!
-//! An idle or lightly used broker has no journal. The broker counts the small flushes that requests wait for, and
-//! creates the journal once they have cost about as much as writing the journal file. The journal is kept until
+//! An idle or lightly used broker has no journal. The broker adds up the time of the small flushes that requests
+//! wait for, and creates the journal once they have cost about as much as writing the journal file. The journal is kept until
 //! shutdown or until disk space runs low. It needs metadata version 3, because earlier releases would not replay it.
 
 use std::sync::Arc;
@@ -16,11 +16,15 @@ use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 use super::flusher::BACKGROUND_INTERVAL;
+use super::pacer::PIECE_MIN_BYTES;
 use crate::partition::{LocalDir, Partitions};
 
-/// One flush costs about as much as writing this many bytes.
-const BYTES_PER_FLUSH: u64 = 32 << 10;
-/// A journal is created only if `JournalSignals::demand_flushes` small flushes happen within this time.
+/// The rate at which a journal file is assumed to be written: 64 MiB take half a second.
+const CREATE_BYTES_PER_US: u64 = 128;
+/// The bounds on what one flush counts for. A fast one still costs CPU time and disk requests, and a stall is no demand.
+const FLUSH_COST_MIN: Duration = Duration::from_micros(256);
+const FLUSH_COST_MAX: Duration = Duration::from_millis(2);
+/// A journal is created only if the flushes within this time have cost `JournalSignals::demand_us`.
 const DEMAND_WINDOW: Duration = Duration::from_secs(10);
 /// How long to wait before trying again to create a journal.
 const CREATE_BACKOFF: Duration = Duration::from_secs(60);
@@ -31,24 +35,26 @@ const SIZE_MIN_BYTES: u64 = 1 << 20;
 
 /// How the flusher wakes the journal task.
 pub(in crate::partition) struct JournalSignals {
-    /// The number of flushes that a journal could have replaced, since the journal task last read this counter.
-    small_flushes: AtomicU64,
-    /// The value of `small_flushes` at which creating a journal pays off.
-    demand_flushes: u64,
+    /// The cost of the flushes that a journal could have replaced, since the journal task last reset it.
+    flushing_us: AtomicU64,
+    /// The value of `flushing_us` at which creating a journal pays off.
+    demand_us: u64,
     wake: Notify,
 }
 
 impl JournalSignals {
     /// `size_bytes` is `ottla.log.journal.bytes`.
     pub(in crate::partition) fn new(size_bytes: u64) -> JournalSignals {
-        let demand_flushes = if size_bytes == 0 { 0 } else { size_bytes.max(SIZE_MIN_BYTES) / BYTES_PER_FLUSH };
-        JournalSignals { small_flushes: AtomicU64::new(0), demand_flushes, wake: Notify::new() }
+        let demand_us = if size_bytes == 0 { 0 } else { size_bytes.max(SIZE_MIN_BYTES) / CREATE_BYTES_PER_US };
+        JournalSignals { flushing_us: AtomicU64::new(0), demand_us, wake: Notify::new() }
     }
 
     /// Counts a flush that a request waited for and that a journal could have replaced. Wakes the journal task once
-    /// there are enough such flushes to justify a journal.
-    pub(super) fn record_small_flush(&self) {
-        if self.small_flushes.fetch_add(1, Ordering::Relaxed) + 1 == self.demand_flushes {
+    /// such flushes justify a journal.
+    pub(super) fn record_small_flush(&self, latency: Duration) {
+        let cost_us = latency.clamp(FLUSH_COST_MIN, FLUSH_COST_MAX).as_micros() as u64;
+        let before_us = self.flushing_us.fetch_add(cost_us, Ordering::Relaxed);
+        if (before_us + 1..=before_us + cost_us).contains(&self.demand_us) {
             self.wake.notify_one();
         }
     }
@@ -83,7 +89,7 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, dir: Arc<LocalDir>,
             // the wake-up may date from before the last checkpoint.
             if !is_woken || is_half_full(journal) {
                 // Ignore the result: a failure has already been logged and has taken the log directory offline.
-                drop(tokio::task::spawn_blocking(move || own_dir.maintain_journal()).await);
+                drop(tokio::task::spawn_blocking(move || worker.maintain_journal(&own_dir)).await);
             }
         } else if window_start.elapsed() <= DEMAND_WINDOW
             && partitions.image().metadata_version() >= MetadataVersion::V3
@@ -97,7 +103,7 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, dir: Arc<LocalDir>,
             }
         }
         window_start = Instant::now();
-        signals.small_flushes.store(0, Ordering::Relaxed);
+        signals.flushing_us.store(0, Ordering::Relaxed);
     }
 }
 
@@ -111,7 +117,7 @@ impl Partitions {
         if size_bytes < SIZE_MIN_BYTES || dir.space.is_scarce() || !journal.is_supported() {
             return false;
         }
-        let created = journal.create(size_bytes);
+        let created = journal.create_in_pieces(size_bytes, dir.pacer.pieces(|| false));
         match &created {
             Ok(()) => {
                 let path = journal.path();
@@ -148,21 +154,31 @@ impl Partitions {
         }
         dir.log_dir.discard_damaged_journal()
     }
-}
 
-impl LocalDir {
     /// Runs a checkpoint, or removes a journal that should no longer be used. Blocks on the disk.
-    fn maintain_journal(&self) -> Result<(), StorageError> {
-        let journal = self.log_dir.journal();
-        if self.space.is_near_reserve(journal.capacity_bytes()) {
+    fn maintain_journal(&self, dir: &LocalDir) -> Result<(), StorageError> {
+        let journal = dir.log_dir.journal();
+        if dir.space.is_near_reserve(journal.capacity_bytes()) {
             info!("removing the journal to free disk space; partitions are flushed separately");
             return journal.remove();
         }
         if !journal.is_file_present() {
             let path = journal.path();
-            warn!(journal = %path.display(), "the journal was deleted while in use; flushing its records");
+            warn!(journal = %path.display(), "the journal was deleted while in use, or replaced; flushing its records");
             return journal.remove();
         }
-        journal.checkpoint(if is_half_full(journal) { CheckpointScope::All } else { CheckpointScope::Older })
+        if !is_half_full(journal) {
+            return journal.checkpoint(CheckpointScope::Older);
+        }
+        // The checkpoint would write up to half of the journal's size at once.
+        let mut next_piece = dir.pacer.pieces(|| journal.used_bytes() > journal.capacity_bytes() / 8 * 5);
+        for partition in self.all_in(dir) {
+            let log = partition.log();
+            if log.durable_offset() > log.flushed_offset() && log.unflushed_bytes() > PIECE_MIN_BYTES {
+                // Ignore a disk error here, because the checkpoint reports it.
+                let _ = log.write_back(&mut next_piece);
+            }
+        }
+        journal.checkpoint(CheckpointScope::All)
     }
 }

@@ -6,3 +6,5 @@ mod flush_schedule;
 pub(super) mod flusher;
 pub(super) mod hidden_tail;
 pub(super) mod journal;
+pub(super) mod lone_producer;
+pub(super) mod pacer;

@@ -12,6 +12,7 @@ use tracing::{error, warn};
 use crate::config::BrokerConfig;
 use crate::mutex::lock;
 use crate::partition::flushing::journal::JournalSignals;
+use crate::partition::flushing::pacer::Pacer;
 use crate::partition::{DiskSpace, Flusher, TotalRetention};
 
 /// An open log directory.
@@ -22,6 +23,7 @@ pub(crate) struct LocalDir {
     pub(crate) space: DiskSpace,
     pub(in crate::partition) flusher: Flusher,
     flusher_thread: Mutex<Option<JoinHandle<()>>>,
+    pub(in crate::partition) pacer: Pacer,
     pub(in crate::partition) total_retention: TotalRetention,
     /// Notified when the logs have flushed `CHECKPOINT_BYTES` since the last checkpoint, so that another is due.
     pub(in crate::partition) checkpoint_due: Notify,
@@ -46,6 +48,7 @@ impl LocalDir {
             log_dir,
             flusher,
             flusher_thread: Mutex::new(Some(thread)),
+            pacer: Pacer::default(),
             total_retention: TotalRetention::default(),
             checkpoint_due: Notify::new(),
             journal_signals: JournalSignals::new(journal_bytes),
