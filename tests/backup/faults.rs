@@ -127,6 +127,19 @@ async fn a_lost_object_is_noticed_and_a_full_backup_replaces_it() {
 }
 
 #[tokio::test]
+async fn a_requested_point_that_needs_a_lost_object_fails_and_the_next_one_is_whole() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..200).await;
+    run(&broker.address, "backup now");
+    store.remove(&first_slice(&store));
+    assert_fails(&broker.address, "backup now", "objects of orders-0");
+    run(&broker.address, "backup now");
+    assert!(run(&broker.address, "backup verify").contains("200 records"));
+}
+
+#[tokio::test]
 async fn damaged_shared_objects_and_manifests_are_replaced() {
     let (store, url) = store();
     let (broker, cluster) = start(&url, &[]).await;

@@ -48,7 +48,8 @@ impl Attempt<'_> {
         Ok(Attempt { backup, id, generation, number, brokers: active_brokers(&image), may_be_partial })
     }
 
-    /// Takes the point. One that follows a repair is audited before it is announced, so that a client learns the result.
+    /// Takes the point. One that follows a repair or that a client waits for is audited before it is announced, because the
+    /// client may discard the volumes next.
     pub(super) async fn run(&self, last: Option<&LastPoint>, is_requested: bool) -> Result<LastPoint, BackupError> {
         let (backup, problems) = (self.backup, &self.backup.remote.problems);
         let (started_at, started_ms) = (Instant::now(), wall_ms());
@@ -74,9 +75,7 @@ impl Attempt<'_> {
         let remedy =
             "a restore of it needs ottla.restore.skip.damaged; run `ottla doctor` to see why they are unavailable";
         problems.set(Activity::PartialPoint, lacks.map(|names| format!("{names}; {remedy}")));
-        let was_invalidated =
-            last.map_or(is_requested && point.invalidations > 0, |last| last.invalidations != point.invalidations);
-        if was_invalidated || is_requested && problems.has(Activity::Audit) {
+        if is_requested || last.is_some_and(|last| last.invalidations != point.invalidations) {
             backup.audit(&point.key).await?;
         }
         backup.cluster.change_backup(BackupChange::CompletePoint { generation, number, times }).await?;
