@@ -127,6 +127,18 @@ async fn journal_deleted_while_running_is_noticed_and_loses_nothing() {
 }
 
 #[tokio::test]
+async fn journal_replaced_by_a_copy_while_running_is_no_longer_trusted() {
+    let mut broker = BrokerProcess::start(&[SMALL_JOURNAL]);
+    let Some(values) = produce_until_journaled(&broker).await else { return };
+    let (journal, copy) = (broker.data_dir().join(JOURNAL_FILE), broker.data_dir().join("copy"));
+    fs::copy(&journal, &copy).unwrap();
+    fs::rename(&copy, &journal).unwrap();
+    broker.await_line(&["WARN", "the journal was deleted while in use, or replaced"]);
+    assert_eq!(broker.stop().code(), Some(0));
+    assert_all_partitions_have(&broker.restart(), &values).await;
+}
+
+#[tokio::test]
 async fn single_node_without_its_journal_starts_only_with_consent() {
     let mut broker = BrokerProcess::start(&[SMALL_JOURNAL]);
     let Some(values) = produce_until_journaled(&broker).await else { return };

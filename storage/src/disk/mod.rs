@@ -121,6 +121,15 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn os_file(&self) -> Option<Arc<File>> {
         None
     }
+    /// Whether `path` still names this file, as far as can be told. Writes to a file that was removed or replaced succeed, but
+    /// are gone once it is closed.
+    fn is_at(&self, path: &Path) -> bool {
+        let Some(own) = self.os_file().and_then(|file| file.metadata().ok()) else { return true };
+        match fs::metadata(path) {
+            Ok(named) => (named.dev(), named.ino()) == (own.dev(), own.ino()),
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        }
+    }
     /// Writes a range of dirty pages back to the disk and waits for completion. This does not make the data durable,
     /// but shortens the next fsync.
     fn write_back(&self, _range: Range<u64>) -> io::Result<()> {

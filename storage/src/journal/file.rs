@@ -127,6 +127,10 @@ impl JournalFile {
         Ok(journal)
     }
 
+    pub(super) fn is_at(&self, path: &Path) -> bool {
+        self.file.is_at(path)
+    }
+
     /// Reads the header of an existing journal. Returns `None` if neither copy of the header is valid.
     pub(super) fn open(file: Arc<dyn DiskFile>) -> io::Result<Option<JournalFile>> {
         let mut copies = Vec::new();

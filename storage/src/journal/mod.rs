@@ -21,7 +21,6 @@ pub(crate) mod replay;
 mod ring_end;
 
 use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -145,9 +144,10 @@ impl Journal {
         self.head.load(Ordering::Acquire)
     }
 
-    /// Whether the journal file still exists under its name. Commits to a removed file succeed, but cannot be replayed.
+    /// Whether the journal file still has its name. Commits to a removed or replaced file succeed, but cannot be replayed.
     pub fn is_file_present(&self) -> bool {
-        !self.disk.open(&self.path(), false).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+        let file = lock(&self.ring).as_ref().map(|ring| Arc::clone(&ring.file));
+        file.is_none_or(|file| file.is_at(&self.path()))
     }
 
     /// Creates a journal file of about `size_bytes`, unless there is one. Blocks until the whole file is written.

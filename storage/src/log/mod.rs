@@ -437,6 +437,19 @@ impl PartitionLog {
         Ok(end)
     }
 
+    /// Writes the active segment again if another program has removed or replaced its file. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// If that fails. The records stay readable meanwhile.
+    pub fn restore_active_segment(&self) -> Result<(), StorageError> {
+        if !self.segments().last().is_some_and(|active| active.has_lost_its_name()) {
+            return Ok(());
+        }
+        let _writer = lock(&self.writer);
+        self.check_open()?;
+        self.segments().last().map_or(Ok(()), |active| active.restore_name(&*self.shared.disk))
+    }
+
     /// Whether there is anything to flush.
     pub fn is_dirty(&self) -> bool {
         self.flushed_offset() < self.log_end_offset()
@@ -463,6 +476,7 @@ impl PartitionLog {
             return Ok(());
         }
         self.flush()?;
+        self.segments().last().map_or(Ok(()), |active| active.restore_name(&*self.shared.disk))?;
         if self.has_complete_files(&writer) {
             self.segments().iter().for_each(|segment| segment.close());
             self.closed_cleanly.store(true, Ordering::Release);

@@ -31,6 +31,7 @@ impl PartitionLog {
         let end = self.log_end_offset();
         let segments = self.segments();
         if let Some(active) = segments.last() {
+            active.restore_name(disk)?;
             active.seal(disk)?;
             {
                 // Wait for any concurrent flush of this segment, because the roll may continue only if that flush

@@ -11,7 +11,10 @@
 use std::sync::atomic::Ordering;
 use std::sync::{PoisonError, RwLockReadGuard};
 
+use tracing::warn;
+
 use super::index::{OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, parse_offset_entry, parse_time_entry};
+use super::kept_file::KeptFile;
 use super::scan::scan;
 use super::txn_index::TxnPrefix;
 use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, with_suffix};
@@ -173,6 +176,24 @@ impl Segment {
         indexes.offset.truncate_file(disk)?;
         indexes.time.truncate_file(disk)?;
         indexes.aborted.truncate_file(disk)
+    }
+
+    /// Whether something else has removed or replaced the data file while it is open. Its records then exist only until it closes.
+    pub(crate) fn has_lost_its_name(&self) -> bool {
+        let file = lock(&self.file).as_ref().map(KeptFile::share);
+        file.is_some_and(|file| !file.is_at(&self.path))
+    }
+
+    /// Writes the data file again if it has lost its name. The caller must exclude appends.
+    pub(crate) fn restore_name(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.has_lost_its_name() {
+            self.replace_with_copy(disk)?;
+            warn!(
+                segment = %self.path.display(),
+                "a segment was deleted or replaced while in use, and has been written again; let no other program change log.dirs"
+            );
+        }
+        Ok(())
     }
 
     /// Replaces the data file with a copy of its retained batches. Current readers keep the original file.

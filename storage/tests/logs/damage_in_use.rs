@@ -153,3 +153,30 @@ fn a_segment_that_is_truncated_under_its_readers_is_reported_and_kills_nobody() 
     assert_eq!(found, [22]);
     assert_eq!(batches(&log.read(0, 1 << 20, i64::MAX, true).unwrap().records.into_bytes()).count(), 22);
 }
+
+#[test]
+fn an_active_segment_that_is_deleted_or_replaced_is_written_again() {
+    let faults: [fn(&Path); 2] = [
+        |path| fs::remove_file(path).unwrap(),
+        |path| {
+            fs::copy(path, path.with_extension("copy")).unwrap();
+            fs::rename(path.with_extension("copy"), path).unwrap();
+        },
+    ];
+    // The small segment is closed by a roll, and the large one by the shutdown, unless the process is killed after a check.
+    for (segment_bytes, is_killed) in [(150_000, false), (1 << 20, false), (1 << 20, true)] {
+        for fault in faults {
+            let path = tempdir();
+            let (dir, log) = open(path.path(), segment_bytes);
+            write_transactions(&log, 0..2);
+            fault(&files(path.path(), ".log")[0]);
+            write_transactions(&log, 2..ROUNDS);
+            log.flush().unwrap();
+            let expected = lookups(&log);
+            if is_killed { log.restore_active_segment() } else { log.close() }.unwrap();
+            drop((dir, log));
+            let (_dir, log) = open(path.path(), segment_bytes);
+            assert_eq!((log.log_end_offset(), lookups(&log)), (2 * ROUNDS, expected));
+        }
+    }
+}

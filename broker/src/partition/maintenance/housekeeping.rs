@@ -37,6 +37,9 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<Local
             if !own_dir.is_online() {
                 return;
             }
+            if is_retention_due || is_checkpoint_due {
+                restore_active_segments(&worker, &own_dir);
+            }
             if is_retention_due {
                 apply_retention(&worker, &own_dir);
             }
@@ -74,6 +77,18 @@ fn next_removal(dir: &LocalDir) -> Option<Instant> {
 async fn total_retention_due(dir: &LocalDir, earliest: Instant) {
     dir.total_retention.check_requested().await;
     sleep_until(earliest).await;
+}
+
+fn restore_active_segments(partitions: &Partitions, dir: &LocalDir) {
+    for partition in partitions.all_in(dir) {
+        match partition.log().restore_active_segment() {
+            Ok(()) | Err(StorageError::Closed) => {}
+            Err(error) => error!(
+                %partition, %error,
+                "a segment was deleted while in use, and cannot be written again; copy its records before this broker stops"
+            ),
+        }
+    }
 }
 
 fn apply_retention(partitions: &Partitions, dir: &LocalDir) {

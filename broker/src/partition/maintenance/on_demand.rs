@@ -56,7 +56,9 @@ fn wait_until(deadline: Instant, is_ready: impl Fn() -> bool) {
 fn expire_all(replicas: &[Arc<Partition>], now_ms: i64, deadline: Instant) -> Result<(), String> {
     let expired_end = |partition: &Partition| match partition.local_retention() {
         Some(_) => 0,
-        None => partition.log().expired_end_offset(&partition.log().config(), now_ms).min(partition.restorable_end_offset()),
+        None => {
+            partition.log().expired_end_offset(&partition.log().config(), now_ms).min(partition.restorable_end_offset())
+        }
     };
     let mut pending: Vec<_> = replicas.iter().map(|partition| (partition, expired_end(partition))).collect();
     loop {
