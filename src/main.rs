@@ -29,6 +29,9 @@ fn main() -> ExitCode {
             code
         }
         Invocation::DevNode => broker::run_dev_node(),
+        Invocation::Import(args) => cli::run_import(&args, |config, dir, is_dry_run, progress| {
+            broker::import_kafka(&ConfigInput::from_process(Vec::new(), config), dir, is_dry_run, progress)
+        }),
         Invocation::Native(tool) => cli::run(tool, broker_settings, broker::config::check_setting),
         Invocation::KafkaTool(call) => cli::run_kafka_tool(&call, broker_settings),
         Invocation::Completion(shell) => cli::print_completion(shell),

@@ -24,6 +24,7 @@ mod handlers;
 mod health;
 mod healthcheck;
 mod http;
+mod import;
 mod instruments;
 mod logging;
 mod memory;
@@ -46,6 +47,7 @@ mod telemetry;
 
 pub use dev_node::run_dev_node;
 pub use healthcheck::{healthcheck, healthcheck_without_quorum};
+pub use import::import_kafka;
 pub use memory::set_allocator_purge;
 pub use panics::abort_on_panic;
 pub use run::run;

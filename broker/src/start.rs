@@ -36,6 +36,7 @@ use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListe
 use crate::coordinator::track_leadership;
 use crate::health::{Health, Phase};
 use crate::http::{self, HttpServer, MainRoutes, RegistryRoutes, Routes};
+use crate::import;
 use crate::metrics;
 use crate::partition::{
     Cleaner, Partitions, run_checkpointer, run_dir_moves, run_disk_watchdog, run_housekeeping, run_journal,
@@ -93,8 +94,8 @@ pub enum BrokerError {
     },
     /// The data directory has partitions but no metadata.
     #[error("the data directory {} has partitions, such as {partition}, but no {METADATA_DIR}: Apache Kafka wrote it, or \
-         the metadata was lost. The directory is unchanged. Set log.dirs to another directory and migrate the topics \
-         (see docs/migration.md), or restore {METADATA_DIR} from a backup", path.display())]
+         the metadata was lost. The directory is unchanged. To take over Kafka's data, set ottla.import.kafka=true \
+         (see docs/migration.md). Otherwise set log.dirs to another directory, or restore {METADATA_DIR} from a backup", path.display())]
     ForeignDataDir {
         /// The directory.
         path: PathBuf,
@@ -131,6 +132,7 @@ pub struct RunningBroker {
     health: Arc<Health>,
     http: Option<HttpServer>,
     registry: Option<HttpServer>,
+    _kafka_lock: Option<kafka_import::SourceLock>,
 }
 
 /// Starts a broker and returns once it is serving.
@@ -146,10 +148,11 @@ pub async fn start(source: ConfigSource) -> Result<RunningBroker, BrokerError> {
 /// # Errors
 /// As [`start`], and [`BrokerError::StartupCancelled`].
 pub(crate) async fn start_cancellable(
-    source: ConfigSource,
+    mut source: ConfigSource,
     cancelled: impl Future<Output = ()>,
 ) -> Result<RunningBroker, BrokerError> {
     let (started, mut cancelled) = (Instant::now(), std::pin::pin!(cancelled));
+    let _kafka_lock = import::prepare_data_dir(&mut source).map_err(BrokerError::Config)?;
     let StartupMode { source, config, is_only_voter } = standalone_or_cluster::choose(source, &mut cancelled).await?;
     // Bind first, so that a second broker on the same host fails before it touches the data.
     let listeners = bind_all(&config)?;
@@ -212,7 +215,7 @@ pub(crate) async fn start_cancellable(
     if let Some(lines) = addresses.first().and_then(|address| config.sample_client_settings(address.port())) {
         info!(name: crate::logging::MULTILINE, "{lines}");
     }
-    Ok(RunningBroker { broker, addresses, is_only_voter, stop, session, cleaner, health, http, registry })
+    Ok(RunningBroker { broker, addresses, is_only_voter, stop, session, cleaner, health, http, registry, _kafka_lock })
 }
 
 /// Starts accepting Kafka clients, once the keys for verifying their OAuth tokens have been fetched.

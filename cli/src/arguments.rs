@@ -22,6 +22,7 @@ use crate::dev::DevArgs;
 use crate::dev::fault::FaultArgs;
 use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
+use crate::import::{ImportArgs, ImportCommand};
 use crate::inspect_log::LogCommand;
 use crate::kafka_tools::{self, BrokerLaunch, KafkaToolCall};
 use crate::kubernetes::KubernetesCommand;
@@ -71,6 +72,8 @@ pub enum Invocation {
     },
     /// Run a node of `ottla dev`.
     DevNode,
+    /// Import the data directory of Apache Kafka.
+    Import(ImportArgs),
     /// Run a native subcommand.
     Native(NativeInvocation),
     /// Run a Kafka-compatible tool.
@@ -288,6 +291,9 @@ enum Command {
     /// Inspect the log segments of a partition (works offline)
     #[command(subcommand)]
     Log(LogCommand),
+    /// Take over the data of Apache Kafka, with the same offsets (works offline)
+    #[command(subcommand)]
+    Import(ImportCommand),
     /// Convert Strimzi resources into values for the Helm chart (works offline)
     #[command(subcommand)]
     Convert(ConvertCommand),
@@ -386,6 +392,7 @@ impl CommandLine {
                 let is_json = output.output == Format::Json;
                 return Ok(Invocation::Healthcheck { address, config, set, is_quorum_optional, is_json });
             }
+            Command::Import(ImportCommand::Kafka(args)) => return Ok(Invocation::Import(args)),
             Command::Dev(args) => NativeCommand::Dev(args.into_config()),
             Command::Fault(args) => NativeCommand::Fault(args),
             Command::Topic(subcommand) => NativeCommand::Topic(subcommand),

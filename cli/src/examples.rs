@@ -23,6 +23,10 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ottla broker --join node1:9092",
         ],
     ),
+    (
+        "ottla import kafka",
+        &["ottla import kafka /var/lib/kafka/data --dry-run", "ottla import kafka /var/lib/kafka/data --remove-source"],
+    ),
     ("ottla dev", &["ottla dev", "ottla dev --nodes 3 --topic orders:3 -- go test ./..."]),
     ("ottla fault error", &["ottla fault error NOT_ENOUGH_REPLICAS --api Produce --topic orders --count 3"]),
     ("ottla fault delay", &["ottla fault delay 2s --api OffsetCommit --group billing"]),

@@ -42,6 +42,7 @@ mod error;
 mod examples;
 mod group;
 mod health;
+mod import;
 mod inspect_log;
 mod interface_listing;
 mod interrupts;
@@ -86,6 +87,7 @@ use crate::arguments::NativeCommand;
 pub use crate::arguments::{Invocation, NativeInvocation, parse, parse_from};
 use crate::config::ConfigCommand;
 use crate::error::{Failure, Outcome};
+pub use crate::import::{ImportArgs, Importer};
 use crate::inspect_log::LogCommand;
 pub use crate::interface_listing::interface_lines;
 pub use crate::kafka_tools::{KafkaToolCall, run as run_kafka_tool};
@@ -128,12 +130,21 @@ pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting
             Err(failure) => (Err(failure), String::new()),
         },
     };
+    exit_code(outcome, &bootstrap)
+}
+
+/// Runs `ottla import kafka`. Only the broker can check the imported settings, so it provides `importer`.
+pub fn run_import(args: &ImportArgs, importer: Importer) -> ExitCode {
+    exit_code(import::run(args, importer), "")
+}
+
+fn exit_code(outcome: Outcome, bootstrap: &str) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_closed_pipe() => ExitCode::SUCCESS,
         Err(Failure::AlreadyReported) => ExitCode::FAILURE,
         Err(failure) => {
-            eprint!("{}", failure.explain(&bootstrap));
+            eprint!("{}", failure.explain(bootstrap));
             ExitCode::FAILURE
         }
     }

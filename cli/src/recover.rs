@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use kafka_import::real_dir;
 use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
 use serde::Serialize;
 
@@ -53,6 +54,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Outcome {
     let step = if args.execute { raft::recover } else { raft::plan_recovery };
     let mut dirs: Vec<PathBuf> = [&args.dir].into_iter().chain(&args.other_dirs).flat_map(|dir| split(dir)).collect();
     let data_dir = dirs.remove(dirs.iter().position(|dir| dir.join(raft::METADATA_DIR).exists()).unwrap_or(0));
+    // If Kafka has appended to an imported segment, recovery would keep its records instead of Ottla's.
+    let _kafka_lock = kafka_import::lock_source(&data_dir).map_err(|error| Failure::Input(error.to_string()))?;
     let plan = step(&raft::OsDisk, &data_dir, &dirs).map_err(|error| Failure::Input(error.to_string()))?;
     print_as(args.output, &RecoveryReport::from_plan(plan, args.execute), RecoveryReport::text)
 }
@@ -60,8 +63,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Outcome {
 /// Splits a value of `log.dirs` into its directories. Returns at least one path.
 fn split(dir: &Path) -> Vec<PathBuf> {
     match dir.to_str().filter(|_| !dir.exists()) {
-        Some(list) => list.split(',').map(|dir| PathBuf::from(dir.trim())).collect(),
-        None => vec![dir.to_owned()],
+        Some(list) => list.split(',').map(|dir| real_dir(dir.trim())).collect(),
+        None => vec![real_dir(dir)],
     }
 }
 

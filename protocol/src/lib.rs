@@ -19,6 +19,7 @@ pub mod field;
 pub mod fill;
 pub mod frame;
 pub mod internal;
+pub mod kraft;
 #[cfg(feature = "arbitrary")]
 mod message_visitor;
 pub mod messages;

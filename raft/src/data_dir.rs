@@ -4,7 +4,9 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use openraft::CommittedLeaderId;
 use protocol::Uuid;
+use state::cluster::Image;
 use storage::{Disk, LogDir, file_io};
 
 use crate::config::{METADATA_DIR, QuorumConfig};
@@ -12,8 +14,9 @@ use crate::data_dir_state::NodeState;
 use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
 use crate::state_machine::StateMachine;
-use crate::wal::WalStore;
-use crate::{dir_listing, format_repair, format_version, release_marker, runtime};
+use crate::types::{LogId, Member, Vote};
+use crate::wal::{self, WalStore};
+use crate::{dir_listing, format_repair, format_version, release_marker, runtime, snapshot};
 
 pub(crate) const LOCK_FILE: &str = ".lock";
 
@@ -115,6 +118,22 @@ pub fn format_as(config: &QuorumConfig, directory_id: Uuid) -> Result<(), RaftEr
     }
     write_identity(disk, &config.dir, &MetaProperties::new(cluster_id, node_id, directory_id))?;
     disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
+}
+
+/// Formats a new directory for a standalone node whose metadata starts as `image`. This is not atomic, so the caller must
+/// build the directory under a temporary name.
+///
+/// # Errors
+/// See [`format`].
+pub fn format_with_image(config: &QuorumConfig, image: &Image) -> Result<(), RaftError> {
+    config.check_node_id()?;
+    let Directory { dir, state: NodeState { meta, .. }, lock: _lock } = Directory::open(config)?;
+    let (disk, id) = (&*config.disk, meta.raft_id());
+    let member = Member { node_id: meta.node_id, directory_id: meta.member_id().to_string(), ..Member::default() };
+    let last = LogId::new(CommittedLeaderId::new(1, id), 1);
+    snapshot::write(disk, &dir, &snapshot::of_only_voter(id, member, last), image)
+        .map_err(RaftError::io("write a snapshot to", &dir))?;
+    wal::create_after(disk, &dir, Vote::new(1, id), last)
 }
 
 /// Returns the directory's identity, formatting the directory for this node if necessary. The lock is held while

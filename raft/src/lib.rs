@@ -64,7 +64,7 @@ pub use broker_epoch_marker::BrokerEpochMarker;
 pub use config::{
     JOINED_FILE, METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRole, PeerAuthn, QuorumConfig,
 };
-pub use data_dir::{format, format_as};
+pub use data_dir::{format, format_as, format_with_image};
 pub use error::{ProposeError, RaftError};
 pub use initial_quorum::InitialQuorum;
 pub use initial_users::{InitialUser, write_initial_users};

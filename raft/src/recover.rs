@@ -20,7 +20,7 @@ use crate::meta_properties::{MetaProperties, RecoveryId, random_uuid};
 use crate::quarantine::set_aside;
 use crate::replayed_metadata::ReplayedMetadata;
 use crate::transport::peer_positions;
-use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, is_dynamic, node_id};
+use crate::types::{LogId, Member, Membership, Vote, is_dynamic, node_id};
 use crate::{format_version, release_marker, snapshot, wal};
 
 /// What a recovery from one data directory keeps and may lose.
@@ -211,12 +211,7 @@ impl SalvagedMetadata {
             is_demoted: false,
         };
         let last = LogId::new(CommittedLeaderId::new(self.term + 1, id), self.last.index + 1);
-        let members = openraft::Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, member)]));
-        let meta = SnapshotMeta {
-            last_log_id: Some(last),
-            last_membership: Membership::new(Some(last), members),
-            snapshot_id: snapshot::snapshot_id(Some(&last)),
-        };
+        let meta = snapshot::of_only_voter(id, member, last);
         // Write the snapshot before moving the old log, so that one of the two is always in place.
         let snapshot = snapshot::write_without_cleanup(disk, &dir, &meta, &self.image)
             .map_err(RaftError::io("write a snapshot to", &dir))?;

@@ -18,7 +18,7 @@ use crate::dir_listing::list;
 use crate::disk_frame::{self, FrameReader, ReadError, UncachedReader};
 use crate::error::RaftError;
 use crate::format_version;
-use crate::types::{SnapshotFile, SnapshotMeta};
+use crate::types::{LogId, Member, Membership, RaftId, SnapshotFile, SnapshotMeta};
 
 /// The number of snapshots to keep. The older snapshot is a fallback in case the newest is unreadable.
 const RETAINED_SNAPSHOTS: usize = 2;
@@ -76,6 +76,13 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Im
     let path = write_without_cleanup(disk, dir, meta, image)?;
     remove_old(disk, dir);
     Ok(path)
+}
+
+/// Describes a snapshot that ends at `last`, and makes `member` the only voter.
+pub(crate) fn of_only_voter(id: RaftId, member: Member, last: LogId) -> SnapshotMeta {
+    let members = openraft::Membership::new(vec![[id].into()], std::collections::BTreeMap::from([(id, member)]));
+    let last_membership = Membership::new(Some(last), members);
+    SnapshotMeta { last_log_id: Some(last), last_membership, snapshot_id: snapshot_id(Some(&last)) }
 }
 
 /// Writes a snapshot durably. Blocks on disk I/O.

@@ -128,6 +128,14 @@ pub fn replace_file(
     disk.sync_dir(parent(path))
 }
 
+/// Replaces a file by a copy if it has other hard links, so that it can be changed.
+pub(crate) fn unshare(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    if !disk.is_shared(path) {
+        return Ok(());
+    }
+    replace_file(disk, path, |out| io::copy(&mut FileReader::new(disk.open(path, false)?), out).map(drop))
+}
+
 /// Like `replace_file`, but the rename is not durable until the caller fsyncs the directory.
 pub(crate) fn replace_without_dir_sync(
     disk: &dyn Disk,

@@ -52,6 +52,14 @@ pub fn truncate(file: &dyn DiskFile, path: &Path, length: u64, valid_bytes: u64)
     file.set_len(length)
 }
 
+/// Durably truncates the segment at `path`, which no log has open. Other hard links keep the whole file.
+pub fn truncate_segment(disk: &dyn Disk, path: &Path, length: u64) -> io::Result<()> {
+    crate::file_io::unshare(disk, path)?;
+    let file = disk.open(path, false)?;
+    truncate(&*file, path, length, length)?;
+    file.sync()
+}
+
 /// Truncates a file that holds no records.
 pub(crate) fn truncate_derived(file: &dyn DiskFile, path: &Path, length: u64) -> io::Result<()> {
     permit_path(path, Deletion::NoRecords { path })?;

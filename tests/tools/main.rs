@@ -10,6 +10,7 @@ mod dev;
 mod doctor;
 mod every_tool;
 mod group;
+mod import;
 mod json_output;
 mod perf;
 mod profiles;

@@ -102,6 +102,7 @@ impl ConfigSource {
                 None => loader.add_setting(&name, setting),
             }
         }
+        loader.config.follow_imports();
         loader.load_users();
         loader.warn_on_empty_credentials();
         loader.warn_on_shadowed_synonyms();

@@ -1,7 +1,5 @@
 //! `kafka-metadata-quorum add-controller` and `remove-controller` (KIP-853).
 
-use std::path::Path;
-
 use client::ClientError;
 use protocol::Uuid;
 use protocol::messages::add_raft_voter::Listener;
@@ -89,8 +87,10 @@ fn directory_id(config: &Properties, config_path: &str) -> Result<Uuid, Failure>
     let dirs = ["metadata.log.dir", "log.dirs", "log.dir"].into_iter().find_map(|key| config.get(key));
     let dirs = dirs
         .ok_or_else(|| input(format!("{config_path} has no log.dirs. Supply the controller's configuration file.")))?;
-    let path =
-        Path::new(dirs.split(',').next().unwrap_or_default().trim()).join("meta.properties").display().to_string();
+    let path = kafka_import::real_dir(dirs.split(',').next().unwrap_or_default().trim())
+        .join("meta.properties")
+        .display()
+        .to_string();
     let id = Properties::load(Some(&path))?.get("directory.id").and_then(|id| id.parse().ok());
     id.ok_or_else(|| input(format!("{path} has no valid directory.id. Start the controller first.")))
 }

@@ -36,6 +36,8 @@ pub enum Deletion<'a> {
     Stray { may_have_records: bool, is_name_reused: bool },
     /// The metadata leader has other entries from this index on.
     MetadataConflict { from: u64, committed: Option<u64> },
+    /// The operator removes Kafka's files after their import. They have changed if Kafka has run since.
+    Imported { has_changed: bool, accepts_loss: bool },
 
     /// An index, a checkpoint, a marker, a temporary file, or a segment that another rule has renamed for deletion.
     NoRecords { path: &'a Path },
@@ -87,6 +89,7 @@ impl Deletion<'_> {
             Unassigned { is_assigned_here } => !is_assigned_here,
             Stray { may_have_records, is_name_reused } => !may_have_records || is_name_reused,
             MetadataConflict { from, committed } => Some(from) > committed,
+            Imported { has_changed, accepts_loss } => !has_changed || accepts_loss,
 
             NoRecords { path } => !holds_records(name(path)),
             Renamed { path } => name(path).ends_with("-delete"),

@@ -23,6 +23,8 @@ fn committed_records_are_truncated_only_after_an_unclean_election() {
         |from, is_follower, may_be_unclean| Diverged { from, high_watermark: 5, is_follower, may_be_unclean };
     assert!(diverged(5, true, false).is_safe() && diverged(4, true, true).is_safe());
     assert!(!diverged(4, true, false).is_safe() && !diverged(5, false, true).is_safe());
+    assert!(Imported { has_changed: false, accepts_loss: false }.is_safe());
+    assert!(!Imported { has_changed: true, accepts_loss: false }.is_safe());
     assert!(MetadataConflict { from: 0, committed: None }.is_safe());
     assert!(!MetadataConflict { from: 5, committed: Some(5) }.is_safe());
 }

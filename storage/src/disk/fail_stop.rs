@@ -160,6 +160,9 @@ impl Disk for FailStopDisk {
     fn ignores_case(&self, file: &Path) -> bool {
         self.disk.ignores_case(file)
     }
+    fn is_shared(&self, file: &Path) -> bool {
+        self.disk.is_shared(file)
+    }
     fn boot_id(&self) -> Option<String> {
         self.disk.boot_id()
     }

@@ -90,6 +90,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn ignores_case(&self, _file: &Path) -> bool {
         false
     }
+    /// Whether the file has other hard links, as a segment that was imported from Kafka has. It must then not be changed.
+    fn is_shared(&self, _file: &Path) -> bool {
+        false
+    }
     /// Returns an ID that changes with each boot of the machine, or `None` if it is unavailable.
     fn boot_id(&self) -> Option<String> {
         platform::read_proc("sys/kernel/random/boot_id")
@@ -234,6 +238,10 @@ impl Disk for OsDisk {
 
     fn ignores_case(&self, file: &Path) -> bool {
         file.file_name().is_some_and(|name| file.with_file_name(name.to_ascii_uppercase()).exists())
+    }
+
+    fn is_shared(&self, file: &Path) -> bool {
+        fs::metadata(file).is_ok_and(|found| found.nlink() > 1)
     }
 
     fn restrict_permissions(&self, path: &Path) {

@@ -196,7 +196,7 @@ impl PartitionLog {
         self.roll(writer, now_ms)
     }
 
-    /// Whether the active segment must roll, by size or age, before it takes this batch.
+    /// Whether the active segment must roll before it takes this batch.
     pub(crate) fn should_roll(
         &self,
         active: &Segment,
@@ -208,6 +208,7 @@ impl PartitionLog {
         let disk = &*self.shared.disk;
         Ok(active.size() + pending.data_bytes + summary.size as u64 > segment_bytes(config)
             || !active.can_hold(summary.last_offset)
+            || active.size() > 0 && active.is_shared(disk)
             || active.index_bytes() + pending.index_bytes >= config.segment_index_bytes
             || active.age_ms(disk, summary.max_timestamp, now_ms)? > self.segment_ms(config, active.base_offset()))
     }

@@ -174,8 +174,7 @@ impl LogDir {
         let copy = InvalidTail::open(disk, &dir, base, tail.intact_bytes, tail.intact_end_offset)?.keep_copy(wall_ms());
         warn!(%partition, offset = tail.intact_end_offset, copy, "removing damaged records from the log");
         if !tail.has_hole {
-            return removal::truncate(&*file, &path, tail.intact_bytes, tail.intact_bytes)
-                .and_then(|()| file.sync())
+            return removal::truncate_segment(disk, &path, tail.intact_bytes)
                 .map_err(StorageError::io("truncate", &path));
         }
         // The batches after the damage move, so no saved position in the segment stays valid.

@@ -190,11 +190,10 @@ fn move_aside(
 /// name.
 fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
     let (path, final_path) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
-    let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     if segment.intact_bytes < segment.bytes {
-        removal::truncate(&*file, &path, segment.intact_bytes, segment.intact_bytes)
-            .map_err(StorageError::io("truncate", &path))?;
+        removal::truncate_segment(disk, &path, segment.intact_bytes).map_err(StorageError::io("truncate", &path))?;
     }
+    let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;
     file.sync().map_err(StorageError::io("flush", &path))?;
     if segment.skipped_bytes > 0 {
         let mut rest = FileReader::at(file, segment.skipped_bytes);
@@ -205,6 +204,29 @@ fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Resul
         disk.rename(&path, &final_path).map_err(StorageError::io("rename", &path))?;
     }
     Ok(())
+}
+
+/// Checks that the directory of a log that has rolled has all segments of its manifest, at their sizes. Reads no records, so a
+/// broker may be running.
+///
+/// # Errors
+/// What is missing.
+pub fn check_segments(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    let (manifest, bases) = (Manifest::read(disk, dir)?, segment_bases(disk, dir)?);
+    if manifest.is_empty() {
+        return Err(StorageError::Corrupt {
+            path: dir.to_owned(),
+            position: 0,
+            reason: "it has no segment manifest".to_owned(),
+        });
+    }
+    manifest.check_present(dir, &bases)?;
+    bases.into_iter().try_for_each(|base| {
+        let path = dir.join(file_name(base, ".log"));
+        let size_bytes =
+            disk.open(&path, false).and_then(|file| file.len()).map_err(StorageError::io("open", &path))?;
+        manifest.check_size(dir, base, size_bytes)
+    })
 }
 
 fn sync_dir(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {

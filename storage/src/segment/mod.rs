@@ -330,6 +330,11 @@ impl Segment {
         lock(&self.file).is_some()
     }
 
+    /// Whether appends would change a file that has other hard links. One that is open for writing has passed this check.
+    pub(crate) fn is_shared(&self, disk: &dyn Disk) -> bool {
+        !self.is_open() && disk.is_shared(&self.path)
+    }
+
     /// Keeps the data file open for writing.
     pub(crate) fn keep_open(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let mut open_file = lock(&self.file);
@@ -519,6 +524,9 @@ impl Segment {
     /// Durably truncates the file after the last batch that is visible to readers, dropping invalid bytes and
     /// preallocated space.
     pub(crate) fn truncate_to_size(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if !self.is_open() {
+            crate::file_io::unshare(disk, &self.path).map_err(StorageError::io("copy", &self.path))?;
+        }
         let file = self.file(disk)?;
         self.truncate_file_at(&*file, self.size())?;
         file.sync().map_err(StorageError::io("flush", &self.path))

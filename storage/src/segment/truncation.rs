@@ -166,7 +166,7 @@ impl Segment {
     /// Durably truncates the files to match the in-memory state.
     pub(crate) fn truncate_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.keep_open(disk)?;
-        if self.mapped_until.load(Ordering::Acquire) > self.size() {
+        if self.mapped_until.load(Ordering::Acquire) > self.size() || disk.is_shared(&self.path) {
             self.replace_with_copy(disk)?;
         }
         self.truncate_to_size(disk)?;

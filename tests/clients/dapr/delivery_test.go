@@ -4,6 +4,7 @@ package dapr
 
 import (
 	"context"
+	"os"
 	"strconv"
 	"sync"
 	"testing"
@@ -130,6 +131,32 @@ func TestRestart(t *testing.T) {
 				t.Errorf("%d events from before the restart were redelivered", n)
 			}
 		})
+	}
+}
+
+// Continues the run that ended at event RESUME_AT, perhaps on the broker that this one has replaced.
+func TestResume(t *testing.T) {
+	const events, partitions = 100, 3
+	name := "resume"
+	from, err := strconv.Atoi(os.Getenv("RESUME_AT"))
+	if err != nil {
+		name = uniqueName(name)
+	}
+	if from == 0 {
+		createTopic(t, name, partitions)
+	}
+	ps, r := startPubsub(t, componentMetadata(name, nil)), newReceiver()
+	publishNumbered(t, ps, name, from, from+events)
+	subscribe(t, ps, name, r)
+	waitFor(t, events, r)
+	if err := ps.Close(); err != nil {
+		t.Errorf("close: %v", err)
+	}
+	if n := r.countOutside(from, from+events) + r.countDuplicates(); n != 0 {
+		t.Errorf("%d events were redelivered", n)
+	}
+	if sum := committedOffsetSum(t, name, name, partitions); sum != int64(from+events) {
+		t.Errorf("committed %d of %d", sum, from+events)
 	}
 }
 

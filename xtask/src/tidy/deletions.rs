@@ -3,7 +3,8 @@
 use super::rust_source::RustSource;
 
 /// The crates that store users' data.
-const CHECKED: [&str; 5] = ["storage/src/", "raft/src/", "broker/src/", "backup/archive/src/", "cli/src/"];
+const CHECKED: [&str; 6] =
+    ["storage/src/", "kafka-import/src/", "raft/src/", "broker/src/", "backup/archive/src/", "cli/src/"];
 /// Compiled only for tests, which a file's own text does not show.
 const TEST_CODE: [&str; 2] = ["broker/src/partition/fixture.rs", "raft/src/power_loss/"];
 

@@ -58,6 +58,12 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &["platform", "protocol", "storage", "state", "security", "cpu-limiter"],
         forbidden: &[],
     },
+    CrateRules {
+        name: "kafka-import",
+        dir: "kafka-import",
+        may_import: &["config-files", "protocol", "raft", "state", "storage"],
+        forbidden: &["tokio", "std::net"],
+    },
     CrateRules { name: "http-client", dir: "security/http-client", may_import: &[], forbidden: &["tokio"] },
     CrateRules {
         name: "security",
@@ -142,6 +148,7 @@ const CRATE_RULES: &[CrateRules] = &[
         name: "broker",
         dir: "broker",
         may_import: &[
+            "kafka-import",
             "platform",
             "protocol",
             "state",
@@ -175,6 +182,7 @@ const CRATE_RULES: &[CrateRules] = &[
         name: "cli",
         dir: "cli",
         may_import: &[
+            "kafka-import",
             "dev-cluster",
             "platform",
             "protocol",

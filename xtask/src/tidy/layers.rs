@@ -22,7 +22,7 @@ const LAYERS: &[&[&str]] = &[
         "principal",
         "startup_log_lines",
     ],
-    &["remote"],
+    &["import", "remote"],
     &["authz", "healthcheck", "logging", "partition", "quota", "telemetry"],
     &["authn", "cluster", "fetch_session"],
     &["conversion", "coordinator", "replication"],

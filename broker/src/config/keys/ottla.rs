@@ -100,6 +100,13 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     )
     .check(Check::OneOf(http::AUTHN_LEVELS)),
     Key::broker(
+        "ottla.import.kafka",
+        Boolean,
+        "false",
+        "Whether to import `log.dirs` at startup if a single Apache Kafka node has written it, as `ottla import kafka` does. \
+         It is ignored once the directory has Ottla's data.",
+    ),
+    Key::broker(
         "ottla.join",
         List,
         "",

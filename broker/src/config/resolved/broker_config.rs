@@ -47,7 +47,7 @@ pub(in crate::config) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common
 pub(crate) struct BrokerConfig {
     pub(crate) node_id: i32,
     /// Whether the node id was configured explicitly.
-    pub(in crate::config) has_node_id: bool,
+    pub(crate) has_node_id: bool,
     /// This node's membership in a multi-node cluster; `None` on a single node.
     pub(crate) membership: Option<Arc<Membership>>,
     pub(crate) join: JoinConfig,
@@ -71,7 +71,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) http: Option<HttpListener>,
     /// The Schema Registry listener, if enabled on this broker.
     pub(crate) registry: Option<HttpListener>,
-    cluster_id: Option<String>,
+    pub(crate) cluster_id: Option<String>,
     pub(crate) log_dirs: LogDirsConfig,
     pub(crate) limits: Limits,
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use raft::METADATA_DIR;
 
 use super::typed_reader::TypedReader;
+use crate::config::sources::static_config::ConfigSource;
 
 pub(in crate::config) const CORDONED_KEY: &str = "cordoned.log.dirs";
 /// The value of `cordoned.log.dirs` that cordons every directory.
@@ -52,12 +53,33 @@ pub(crate) fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).map_or_else(|_| path.to_owned(), |path| path.components().collect())
 }
 
+impl ConfigSource {
+    /// Looks for a log directory that was imported from Kafka. It stands for Ottla's data directory within it, also without
+    /// `ottla.import.kafka`. This is not repeated when the configuration is rebuilt, because a failed disk must not change it.
+    pub(crate) fn follow_imports(&mut self) {
+        self.imported_dir = self.listed_dirs().iter().find_map(|dir| kafka_import::imported_data_dir(dir));
+    }
+
+    /// The entries of `log.dirs`, as they were written.
+    pub(crate) fn listed_dirs(&self) -> Vec<PathBuf> {
+        let listed = self.startup_value(if self.get("log.dirs").is_some() { "log.dirs" } else { "log.dir" });
+        listed.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from).collect()
+    }
+
+    fn real_dir(&self, dir: PathBuf) -> PathBuf {
+        let imported = self.imported_dir.as_ref();
+        let is_within =
+            |imported: &&PathBuf| imported.ancestors().nth(2).is_some_and(|outer| absolute(outer) == absolute(&dir));
+        imported.filter(is_within).cloned().unwrap_or(dir)
+    }
+}
+
 impl TypedReader<'_> {
     pub(super) fn log_dirs(&self) -> Result<LogDirsConfig, String> {
         let key = if self.0.value("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
         let entries = |key| self.list(key).into_iter().filter(|entry| !entry.is_empty());
         let mut paths = Vec::new();
-        for path in entries(key).map(PathBuf::from) {
+        for path in entries(key).map(|entry| self.0.source().real_dir(entry.into())) {
             // Earlier releases ignored a repeated entry.
             if !paths.contains(&path) {
                 paths.push(path);
@@ -76,7 +98,8 @@ impl TypedReader<'_> {
 
     /// Returns the directory that has the metadata log. A new node uses `metadata.log.dir`, or else the first of `paths`.
     fn metadata_dir(&self, paths: &[PathBuf]) -> PathBuf {
-        let configured = self.text("metadata.log.dir").filter(|dir| !dir.is_empty()).map(PathBuf::from);
+        let configured = self.text("metadata.log.dir").filter(|dir| !dir.is_empty());
+        let configured = configured.map(|dir| self.0.source().real_dir(dir.into()));
         let as_listed =
             |dir: PathBuf| paths.iter().find(|path| absolute(path) == absolute(&dir)).cloned().unwrap_or(dir);
         let for_new_node = configured.map_or_else(|| paths[0].clone(), as_listed);

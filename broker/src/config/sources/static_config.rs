@@ -52,6 +52,8 @@ pub struct ConfigSource {
     /// The directory in which the metadata log was found. It is searched once, because the configuration is rebuilt
     /// while the broker runs and a failed disk must not change or delay the result.
     pub(in crate::config) metadata_dir: OnceLock<PathBuf>,
+    /// The data directory within one that was imported from Kafka.
+    pub(in crate::config) imported_dir: Option<PathBuf>,
     /// The cgroup memory limit, if any.
     pub(crate) cgroup_bytes: Option<u64>,
     /// Whether this cluster member authenticates other nodes only by their address. It is set during startup, so that

@@ -7,6 +7,7 @@ mod scram;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use kafka_import::real_dir;
 use protocol::Uuid;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
@@ -94,12 +95,12 @@ impl BrokerConfig {
     /// Chooses as the broker does, which prefers a directory that already has the metadata log.
     fn metadata_dir(&self) -> Option<PathBuf> {
         let existing = self.data_dirs().into_iter().find(|dir| dir.join(raft::METADATA_DIR).exists());
-        existing.or(self.text("metadata.log.dir").map(PathBuf::from)).or_else(|| self.data_dirs().into_iter().next())
+        existing.or(self.text("metadata.log.dir").map(real_dir)).or_else(|| self.data_dirs().into_iter().next())
     }
 
     fn data_dirs(&self) -> Vec<PathBuf> {
         let dirs = self.text("log.dirs").or(self.text("log.dir")).unwrap_or(DEFAULT_LOG_DIR);
-        dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(PathBuf::from).collect()
+        dirs.split(',').map(str::trim).filter(|dir| !dir.is_empty()).map(real_dir).collect()
     }
 
     /// Returns the data and metadata directories, sorted and deduplicated.

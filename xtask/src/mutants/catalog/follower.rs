@@ -36,8 +36,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "mapped-bytes-truncated",
         file: "storage/src/segment/truncation.rs",
-        find: "if self.mapped_until.load(Ordering::Acquire) > self.size() {",
-        replace: "if false {",
+        find: "if self.mapped_until.load(Ordering::Acquire) > self.size() ||",
+        replace: "if",
         package: "storage",
         target: "logs",
         test: "truncation::returned_bytes_are_unchanged_by_truncation",
