@@ -14,7 +14,7 @@ const DATA_DIR: &str = "ottla";
 const STAGING_DIR: &str = "ottla-future";
 pub(crate) const IDENTITY_FILE: &str = "meta.properties";
 pub(crate) const LOCK_FILE: &str = ".lock";
-/// Tells whoever tidies up the volume what the directory is.
+/// Tells an operator who cleans up the volume what the directory is.
 pub(crate) const NOTICE_FILE: &str = "OTTLA-DATA-IS-IN-__cluster_metadata-1.txt";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 pub(crate) const LOG_STARTS_FILE: &str = "log-start-offset-checkpoint";

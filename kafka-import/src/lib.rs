@@ -5,7 +5,7 @@
 //! that Kafka has, and Kafka still starts after any step. Group offsets, transactions and schemas are in topics, in formats that
 //! both share, so to the coordinators an import is a restart.
 //!
-//! Afterwards, both brokers could go on from the same state. `receipt.rs` keeps Ottla from running beside or after Kafka.
+//! Afterwards, both brokers could continue from the same state. `receipt.rs` keeps Ottla from running beside or after Kafka.
 
 mod batch_reader;
 mod error;

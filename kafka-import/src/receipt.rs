@@ -1,4 +1,4 @@
-//! Records the state in which Kafka was imported, and keeps Ottla from running if Kafka has gone on from there.
+//! Records the state in which Kafka was imported, and keeps Ottla from running if Kafka has continued from there.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -83,8 +83,8 @@ pub fn lock_source(data_dir: &Path) -> Result<Option<SourceLock>> {
 pub(crate) fn kafka_has_run<T>(dir: &Path) -> Result<T> {
     let (data_dir, dir) = (layout::data_dir(dir), dir.display());
     refuse(format!(
-        "Kafka has run on {dir} since it was imported, so each broker may have records that the other lacks. To go on with \
-         Kafka's, run `mv {0} {0}-old` and import again. To go on with Ottla's, run `ottla import kafka {dir} --remove-source \
+        "Kafka has run on {dir} since it was imported, so each broker may have records that the other lacks. To continue with \
+         Kafka's, run `mv {0} {0}-old` and import again. To continue with Ottla's, run `ottla import kafka {dir} --remove-source \
          --accept-loss`. To read the records of both, first copy the volume with `cp -a`",
         data_dir.display()
     ))
