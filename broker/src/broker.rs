@@ -16,6 +16,7 @@ use crate::conversion::Conversions;
 use crate::coordinator::{GroupCoordinators, ShareCoordinators, TransactionCoordinators};
 use crate::fetch_session::SessionCache;
 use crate::memory::{ByteBudget, Memory};
+use crate::mirror::Mirrors;
 use crate::partition::Partitions;
 use crate::quota::{ConnectionLimiter, Quotas};
 use crate::replication::FollowerSessions;
@@ -36,6 +37,7 @@ pub(crate) struct Broker {
     transactions: Arc<TransactionCoordinators>,
     schema_registry: SchemaRegistry,
     backup: Option<Arc<Backup>>,
+    mirrors: Arc<Mirrors>,
     share_partitions: Arc<SharePartitions>,
     share_sessions: Arc<ShareSessions>,
     fetch_sessions: SessionCache,
@@ -60,6 +62,7 @@ impl Broker {
         );
         Broker {
             clock,
+            mirrors: Mirrors::new(&cluster, &groups, &share_partitions),
             share_sessions: ShareSessions::new(Arc::clone(&share_partitions)),
             share_partitions,
             backup: Backup::new(&cluster, &transactions),
@@ -116,6 +119,10 @@ impl Broker {
     /// `None` without `ottla.bucket`.
     pub(crate) fn backup(&self) -> Option<&Arc<Backup>> {
         self.backup.as_ref()
+    }
+
+    pub(crate) fn mirrors(&self) -> &Arc<Mirrors> {
+        &self.mirrors
     }
 
     pub(crate) fn schema_registry(&self) -> &SchemaRegistry {

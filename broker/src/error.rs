@@ -77,6 +77,7 @@ pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejecti
         AppendError::TransactionCoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
         // CONCURRENT_TRANSACTIONS is retriable, so the client retries until one of the open transactions has ended.
         AppendError::TooManyTransactions { .. } => ErrorCode::CONCURRENT_TRANSACTIONS,
+        AppendError::Mirrored => ErrorCode::POLICY_VIOLATION,
         AppendError::Storage(error) => storage_error_code(partition, "append", error),
         // Normally not returned to a client, because the append is retried on another thread.
         AppendError::NeedsBlockingThread(_) => ErrorCode::REQUEST_TIMED_OUT,

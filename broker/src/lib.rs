@@ -29,6 +29,7 @@ mod instruments;
 mod logging;
 mod memory;
 mod metrics;
+mod mirror;
 mod mutex;
 mod panics;
 mod partition;

@@ -200,6 +200,7 @@ pub(crate) async fn start_cancellable(
         broker.cluster().create_initial_topics().await;
         broker.cluster().apply_declared_topics().await;
         broker.backup().inspect(|backup| backup.start(&stopped));
+        tokio::spawn(Arc::clone(broker.mirrors()).supervise(stopped.clone()));
     }
     serve_kafka_listeners(&broker, listeners, &kafka_handler, &stopped).await;
     health.enter(Phase::Running);

@@ -26,6 +26,7 @@ use crate::import::{ImportArgs, ImportCommand};
 use crate::inspect_log::LogCommand;
 use crate::kafka_tools::{self, BrokerLaunch, KafkaToolCall};
 use crate::kubernetes::KubernetesCommand;
+use crate::mirror::MirrorCommand;
 use crate::perf::PerfCommand;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
@@ -111,6 +112,7 @@ pub(crate) enum NativeCommand {
     Acl(AclCommand),
     Quota(QuotaCommand),
     Backup(BackupCommand),
+    Mirror(MirrorCommand),
     Cert(CertCommand),
     Convert(ConvertCommand),
     Kubernetes(KubernetesCommand),
@@ -283,6 +285,9 @@ enum Command {
     /// Create, list and verify restore points, and restore topics
     #[command(subcommand)]
     Backup(BackupCommand),
+    /// Copy another cluster's topics and group offsets continuously, with the same offsets
+    #[command(subcommand)]
+    Mirror(MirrorCommand),
     /// Diagnose connection and cluster problems, and suggest fixes
     Doctor(DoctorArgs),
     /// Benchmark any Kafka-compatible cluster
@@ -412,6 +417,7 @@ impl CommandLine {
             Command::Cert(subcommand) => NativeCommand::Cert(subcommand),
             Command::Cluster(args) => args.into_command(),
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
+            Command::Mirror(subcommand) => NativeCommand::Mirror(subcommand),
             Command::Backup(subcommand) => NativeCommand::Backup(subcommand),
             Command::Doctor(args) => NativeCommand::Doctor(args),
             Command::Log(subcommand) => NativeCommand::Log(subcommand),

@@ -50,6 +50,7 @@ mod json_key_check;
 mod kafka_tools;
 mod kubernetes;
 mod local_broker_config;
+mod mirror;
 mod perf;
 mod produce;
 mod profile;
@@ -213,6 +214,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         NativeCommand::User(subcommand) => user::run(cluster, subcommand).await,
         NativeCommand::Acl(subcommand) => acl::run(cluster, subcommand).await,
         NativeCommand::Quota(subcommand) => quota::run(cluster, subcommand).await,
+        NativeCommand::Mirror(subcommand) => mirror::run(cluster, subcommand).await,
         NativeCommand::Cluster(output) => cluster::run(cluster, *output).await,
         NativeCommand::Balance(args) => reassignment::balance::run(cluster, args).await,
         NativeCommand::RemoveNodes(args) => reassignment::remove_nodes::run(cluster, args).await,

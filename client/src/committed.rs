@@ -8,7 +8,7 @@ use protocol::messages::offset_fetch::{
 };
 
 use crate::retry::Retries;
-use crate::{ClientError, Cluster, TopicPartition};
+use crate::{ClientError, Cluster, Connection, TopicPartition};
 
 /// The oldest usable OffsetFetch version. Earlier versions read offsets from ZooKeeper or cannot request all
 /// partitions.
@@ -62,7 +62,24 @@ async fn fetch_once(
     group_id: &str,
     request: &OffsetFetchRequest,
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-    let connection = cluster.coordinator(group_id).await?;
+    send(&*cluster.coordinator(group_id).await?, group_id, request).await
+}
+
+/// Fetches all of a group's offsets from its coordinator, without retrying. With `require_stable`, fails while an open
+/// transaction has pending offsets.
+pub async fn fetch_committed_from(
+    coordinator: &Connection,
+    group_id: &str,
+    require_stable: bool,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+    send(coordinator, group_id, &request(group_id, None, require_stable)).await
+}
+
+async fn send(
+    connection: &Connection,
+    group_id: &str,
+    request: &OffsetFetchRequest,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
     let version = connection.version_up_to::<OffsetFetchRequest>(LAST_NAME_VERSION)?;
     if version < FIRST_VERSION {
         return Err(ClientError::Unsupported { address: connection.address().into(), api: "OffsetFetch v2" });

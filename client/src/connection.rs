@@ -1,6 +1,7 @@
 //! A pipelined connection to one broker.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -111,6 +112,16 @@ impl Connection {
     /// Whether requests can still be sent. A closed connection never reconnects.
     pub fn is_open(&self) -> bool {
         self.send_half.pending.is_open()
+    }
+
+    /// Lowers the size of the largest response that is read. A larger one closes the connection.
+    pub fn limit_responses(&self, max_bytes: usize) {
+        self.send_half.pending.response_max_bytes.fetch_min(max_bytes, Ordering::Relaxed);
+    }
+
+    /// Whether a response above that limit has closed the connection.
+    pub fn has_exceeded_limit(&self) -> bool {
+        self.send_half.pending.has_exceeded_limit.load(Ordering::Acquire)
     }
 
     /// Returns the highest version of an API that both sides support.
@@ -296,16 +307,22 @@ impl Drop for PartialWriteGuard<'_> {
     }
 }
 
-/// Pending requests by correlation id; `None` once the connection is closed.
-struct PendingRequests(Mutex<Option<HashMap<i32, oneshot::Sender<Bytes>>>>);
+/// What the sending side shares with the task that reads responses.
+struct PendingRequests {
+    /// By correlation id; `None` once the connection is closed.
+    senders: Mutex<Option<HashMap<i32, oneshot::Sender<Bytes>>>>,
+    response_max_bytes: AtomicUsize,
+    has_exceeded_limit: AtomicBool,
+}
 
 impl PendingRequests {
     fn new() -> PendingRequests {
-        PendingRequests(Mutex::new(Some(HashMap::new())))
+        let senders = Mutex::new(Some(HashMap::new()));
+        PendingRequests { senders, response_max_bytes: RESPONSE_MAX_BYTES.into(), has_exceeded_limit: false.into() }
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Option<HashMap<i32, oneshot::Sender<Bytes>>>) -> T) -> T {
-        work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut self.senders.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn is_open(&self) -> bool {
@@ -340,7 +357,8 @@ impl PendingRequests {
 async fn read_responses(mut stream: impl AsyncRead + Unpin, pending: Arc<PendingRequests>) {
     while let Ok(size) = stream.read_i32().await {
         let Ok(size) = usize::try_from(size) else { break };
-        if !(4..=RESPONSE_MAX_BYTES).contains(&size) {
+        if !(4..=pending.response_max_bytes.load(Ordering::Relaxed)).contains(&size) {
+            pending.has_exceeded_limit.store(size >= 4, Ordering::Release);
             break;
         }
         let Some(buffer) = read_frame(&mut stream, size).await else { break };

@@ -49,7 +49,8 @@ pub(crate) fn required_for(version: MetadataVersion) -> u32 {
     match version {
         MetadataVersion(..=1) => V1,
         MetadataVersion::V2 => V2,
-        _ => format_version::V4,
+        MetadataVersion::V3 => format_version::V4,
+        _ => format_version::V5,
     }
 }
 
@@ -90,7 +91,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
         for (text, expected) in [
-            ("version=5\n", "is in format 5, but this release supports formats up to 4."),
+            ("version=6\n", "is in format 6, but this release supports formats up to 5."),
             ("version=0\n", "is in format 0"),
             ("", "no valid format version"),
             ("version=two\n", "no valid format version"),

@@ -204,6 +204,9 @@ pub enum AppendError {
     /// The log end offset is no longer the offset that the caller expected.
     #[error("the partition was written to concurrently")]
     ConcurrentWrite,
+    /// Only a mirror writes to the partition.
+    #[error("the topic is a read-only mirror until it is promoted")]
+    Mirrored,
     /// A storage failure.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -14,6 +14,7 @@
 //! | 2 | Metadata version 2 |
 //! | 3 | Format 2 with a write-ahead journal. It is no longer written, and becomes format 2 once the journal is replayed. |
 //! | 4 | Metadata version 3. The line `journal=true` is present while the directory has a journal. |
+//! | 5 | Metadata version 4, with the same line. Other directories than the metadata log's stay in format 4. |
 //!
 //! A release must add a version if the previous release would misread its data. If the first release would misread the
 //! data, the `version` in `meta.properties` must change too, because that is the only version the first release checks.
@@ -38,8 +39,10 @@ pub const V2: u32 = 2;
 const V2_WITH_JOURNAL: u32 = 3;
 /// The format for metadata version 3.
 pub const V4: u32 = 4;
+/// The format for metadata version 4.
+pub const V5: u32 = 5;
 /// The newest format that this release reads.
-pub const NEWEST: u32 = V4;
+pub const NEWEST: u32 = V5;
 
 const VERSION_KEY: &str = "version=";
 const JOURNAL_LINE: &str = "journal=true";

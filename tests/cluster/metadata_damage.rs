@@ -63,7 +63,7 @@ async fn damage_just_before_a_shutdown_is_repaired() {
     let mut cluster = start_healthy(1).await;
     let data_dir = cluster.node(1).data_dir.clone();
     fs::remove_dir_all(data_dir.join(METADATA_DIR)).unwrap();
-    fs::write(data_dir.join("ottla-format"), "version=5\n").unwrap();
+    fs::write(data_dir.join("ottla-format"), "version=7\n").unwrap();
     create_topic_with_records(cluster.node(1), "second");
     cluster.node(1).stop();
     cluster.node(1).start();
@@ -108,11 +108,11 @@ async fn member_tells_a_flipped_format_version_from_a_newer_one() {
     let mut cluster = start_healthy(3).await;
     let path = cluster.node(2).data_dir.join("ottla-format");
     cluster.node(2).stop();
+    fs::write(&path, "version=6\n").unwrap();
+    assert_exits_with(cluster.node(2), "is in format 6");
+    assert_eq!(fs::read_to_string(&path).unwrap(), "version=6\n");
     fs::write(&path, "version=7\n").unwrap();
-    assert_exits_with(cluster.node(2), "is in format 7");
-    assert_eq!(fs::read_to_string(&path).unwrap(), "version=7\n");
-    fs::write(&path, "version=5\n").unwrap();
     cluster.node(2).start();
     assert_all_records_readable(&mut cluster, &["first"]).await;
-    assert!(fs::read_to_string(&path).unwrap().starts_with("version=4\n"));
+    assert!(fs::read_to_string(&path).unwrap().starts_with("version=5\n"));
 }

@@ -7,6 +7,7 @@ mod backup;
 mod coordinator_state;
 mod finalization;
 mod groups;
+mod mirrors;
 mod populate;
 mod rollback;
 mod sample;

@@ -14,8 +14,8 @@ fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
     assert_eq!(broker.stop().code(), Some(0));
     let data = broker.data_dir();
     let format = data.join("ottla-format");
-    assert_eq!(fs::read_to_string(&format).unwrap(), "version=4\n");
-    fs::write(&format, "version=5\n").unwrap();
+    assert_eq!(fs::read_to_string(&format).unwrap(), "version=5\n");
+    fs::write(&format, "version=6\n").unwrap();
 
     let before = files(&data);
     let mut command = Command::new(ottla_path());
@@ -27,12 +27,12 @@ fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
     let log = String::from_utf8(output.stderr).unwrap();
     let errors: Vec<&str> = log.lines().filter(|line| line.contains("ERROR")).collect();
     assert_eq!(errors.len(), 1, "{log}");
-    for fragment in ["is in format 5", "supports formats up to 4", "Start the release that wrote it or a later one"] {
+    for fragment in ["is in format 6", "supports formats up to 5", "Start the release that wrote it or a later one"] {
         assert!(errors[0].contains(fragment), "{}", errors[0]);
     }
     assert_eq!(files(&data), before);
 
-    fs::write(&format, "version=4\n").unwrap();
+    fs::write(&format, "version=5\n").unwrap();
     drop(broker.restart());
 }
 

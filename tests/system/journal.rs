@@ -63,7 +63,7 @@ async fn light_load_or_a_size_of_zero_creates_no_journal() {
             send_once(&cluster, "orders", b"value").await.unwrap();
         }
         assert!(!broker.data_dir().join(JOURNAL_FILE).exists());
-        assert_eq!(format_file(&broker), "version=4\n");
+        assert_eq!(format_file(&broker), "version=5\n");
     }
 }
 
@@ -77,7 +77,7 @@ async fn journal_restores_records_that_a_power_loss_dropped() {
         let metrics = get(&broker.http_address(), "/metrics").body;
         broker.crash();
         let written = metrics.lines().find_map(|line| line.strip_prefix("ottla_journal_written_bytes_total "));
-        assert_eq!(format_file(&broker), "version=4\njournal=true\n");
+        assert_eq!(format_file(&broker), "version=5\njournal=true\n");
         if erase_journaled_records(&broker.data_dir()) == 0 {
             continue;
         }
@@ -112,7 +112,7 @@ async fn clean_shutdown_removes_the_journal() {
     let Some(values) = produce_until_journaled(&broker).await else { return };
     assert_eq!(broker.stop().code(), Some(0));
     assert!(!broker.data_dir().join(JOURNAL_FILE).exists());
-    assert_eq!(format_file(&broker), "version=4\n");
+    assert_eq!(format_file(&broker), "version=5\n");
     assert_all_partitions_have(&broker.restart(), &values).await;
 }
 

@@ -12,6 +12,7 @@ mod every_tool;
 mod group;
 mod import;
 mod json_output;
+mod mirror;
 mod perf;
 mod profiles;
 mod record_formats;

@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex};
 
 use protocol::ErrorCode;
-use state::cluster::{ApiError, BackupChange, Command, CommandResult, Image, SCHEMAS_TOPIC, is_internal};
+use state::cluster::{ApiError, BackupChange, Command, CommandResult, Image, MirrorChange, SCHEMAS_TOPIC, is_internal};
 
 use crate::memory::{StateAccount, StateBudget, StateKind};
 use crate::mutex::lock;
@@ -57,6 +57,9 @@ impl MetadataBudget {
                 reserved.headroom().new_bytes
             }
             Command::ChangeBackup(BackupChange::RestoreTopic(_)) => reserved.headroom().new_bytes,
+            Command::ChangeMirrors(MirrorChange::AddTopics { .. } | MirrorChange::AddPartitions { .. }) => {
+                reserved.headroom().new_bytes
+            }
             Command::AlterScramCredentials(_) | Command::CreateDelegationToken(_) => reserved.headroom().new_bytes,
             // These commands get the higher limit that applies to growing existing state, because operators need them
             // to recover a broker that is at its memory limit.

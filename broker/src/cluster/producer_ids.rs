@@ -6,7 +6,7 @@
 
 use protocol::ErrorCode;
 use raft::Quorum;
-use state::cluster::Command;
+use state::cluster::{Command, PRODUCER_ID_FLOORS};
 use tokio::sync::Mutex;
 
 /// Ids per block, as in Kafka. A restart skips the rest of the block, so no id is issued twice.
@@ -34,7 +34,9 @@ impl ProducerIds {
     /// `COORDINATOR_NOT_AVAILABLE` if the quorum cannot allocate a block; clients retry.
     pub(crate) async fn next(&self, quorum: &Quorum) -> Result<i64, ErrorCode> {
         let mut block = self.block.lock().await;
-        if let Some(id) = block.next() {
+        // The first mirror moves the ids away from those that its source's producers may bring along.
+        let is_outdated = |id: &i64| (id + 1..=quorum.image().next_producer_id()).contains(&PRODUCER_ID_FLOORS.start);
+        if let Some(id) = block.next().filter(|id| !is_outdated(id)) {
             return Ok(id);
         }
         let (broker_id, broker_epoch) = (self.broker_id, self.broker_epoch);

@@ -15,8 +15,8 @@ use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_c
 use super::{Cluster, new_id};
 use crate::config::{
     BrokerConfig, BrokerConfigChange, DeadLetterQueue, InitialTopic, StateTopicConfig, check_dead_letter_topic,
-    check_protected_retention, no_effect_changes, validate_group_configs, validate_tiering_change,
-    validate_topic_configs,
+    check_mirrored_settings, check_protected_retention, no_effect_changes, validate_group_configs,
+    validate_tiering_change, validate_topic_configs,
 };
 use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
@@ -104,15 +104,9 @@ impl Cluster {
         self: &Arc<Self>,
         name: &str,
         layout: &TopicLayout<'_>,
-        mut configs: BTreeMap<String, String>,
+        configs: BTreeMap<String, String>,
     ) -> Result<(), ApiError> {
-        default_schemas_cleanup_policy(name, &mut configs)?;
-        let assignments = self.assign_replicas(&self.image(), layout, 0)?;
-        let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
-        let follows_default_factor = follows_default_factor(&self.image(), layout);
-        let topic = NewTopic { name: name.into(), id, assignments, configs, follows_default_factor };
-        validate_topic_configs(&self.config(), &topic.configs)?;
-        self.config().topic_rules.check(&topic)?;
+        let topic = self.plan_topic(name, layout, configs, 0)?;
         let partitions = topic.assignments.len();
         match self.propose_single(Command::CreateTopics(vec![topic])).await {
             Ok(()) => {
@@ -122,6 +116,27 @@ impl Cluster {
             Err(error) if error.error == ErrorCode::TOPIC_ALREADY_EXISTS => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// Validates and places a new topic. `preceding_partitions` is as for [`Cluster::assign_replicas`].
+    ///
+    /// # Errors
+    /// A validation error.
+    pub(crate) fn plan_topic(
+        &self,
+        name: &str,
+        layout: &TopicLayout<'_>,
+        mut configs: BTreeMap<String, String>,
+        preceding_partitions: usize,
+    ) -> Result<NewTopic, ApiError> {
+        default_schemas_cleanup_policy(name, &mut configs)?;
+        let assignments = self.assign_replicas(&self.image(), layout, preceding_partitions)?;
+        let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
+        let follows_default_factor = follows_default_factor(&self.image(), layout);
+        let topic = NewTopic { name: name.into(), id, assignments, configs, follows_default_factor };
+        validate_topic_configs(&self.config(), &topic.configs)?;
+        self.config().topic_rules.check(&topic)?;
+        Ok(topic)
     }
 
     /// Assigns replicas for a new topic. A partition count or replication factor of −1 in `layout` selects the broker's
@@ -187,6 +202,7 @@ impl Cluster {
         let topic = image.topic(name).ok_or_else(|| {
             ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
         })?;
+        image.check_not_mirrored(topic)?;
         let assignments = place_new_partitions(&image, topic, count, manual_assignments, placement_seed(&image))?;
         self.config().topic_rules.check_partitions(name, topic.partitions.len() + assignments.len())?;
         if validate_only {
@@ -214,6 +230,7 @@ impl Cluster {
                 validate_tiering_change(&image, name, &new_configs)?;
                 check_schemas_cleanup_policy(name, &new_configs)?;
                 check_protected_retention(&self.config(), &image, name, &new_configs)?;
+                check_mirrored_settings(&image, name, &new_configs)?;
             }
             resource @ (ConfigResource::Broker(_) | ConfigResource::DefaultBroker) => {
                 BrokerConfigChange { config: &self.config(), image: &image, resource, configs: &new_configs }

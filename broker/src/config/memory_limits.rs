@@ -66,6 +66,16 @@ impl Limits {
         (self.memory_bytes / 8).clamp(2 << 20, 128 << 20) as usize
     }
 
+    /// The budget for the responses to all mirrors' fetches.
+    pub(crate) fn mirror_fetch_bytes(&self) -> usize {
+        (self.memory_bytes / 16).min(32 << 20) as usize
+    }
+
+    /// The largest response of a mirror's source, which sends at least one whole batch.
+    pub(crate) fn mirror_response_bytes(&self) -> usize {
+        self.shares.limit_bytes.map_or(MAX_REQUEST_BYTES as usize, |limit_bytes| limit_bytes / 8)
+    }
+
     /// How many manifests of the backup are cached.
     pub(crate) fn cached_manifests(&self) -> usize {
         (self.memory_bytes >> 20).min(1024) as usize

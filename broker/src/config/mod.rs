@@ -28,6 +28,7 @@ pub(crate) use dynamic::describe::{
     describe_status, describe_topic, describe_warning,
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
+pub(crate) use dynamic::mirrored_topic::{ESSENTIAL_MIRRORED_KEYS, check_mirrored_settings, mirrored_keys};
 pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings, check_dead_letter_topic};
 pub(crate) use dynamic::streams_group::streams_settings;
 pub(crate) use dynamic::tiered_topic::validate_tiering_change;

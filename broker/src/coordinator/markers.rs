@@ -94,6 +94,10 @@ impl TransactionCoordinators {
                 continue;
             }
             match self.cluster.partitions().leader_by_name(&topic, index) {
+                // The transaction wrote to a deleted topic of the same name. The coordinator needs no marker there.
+                Ok(partition) if partition.is_mirrored() => {
+                    outcomes.insert((topic, index), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+                }
                 Ok(partition) => {
                     local_partitions.push(partition);
                     topic_partitions.push((topic, index));

@@ -67,7 +67,9 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
 
 fn check_topic(context: &Context, topic: &str) -> Result<(), ErrorCode> {
     context.check(Operation::Delete, Resource::topic(topic))?;
-    check_unprotected(&context.broker.config(), &context.broker.image(), topic).map_err(|refusal| {
+    let image = context.broker.image();
+    let permitted = image.topic(topic).map_or(Ok(()), |topic| image.check_not_mirrored(topic));
+    permitted.and_then(|()| check_unprotected(&context.broker.config(), &image, topic)).map_err(|refusal| {
         // The response has no field for a message.
         warn!(client_id = &*context.client_id, reason = refusal.message, "refused a request to delete records");
         refusal.error

@@ -20,6 +20,7 @@ use protocol::messages::produce::*;
 use protocol::records::{Batch, BatchError, Codec, batches};
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
+use state::cluster::Image;
 use storage::{AppendError, TransactionCheck};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -271,6 +272,9 @@ fn resolve_partition(
     if partition.is_internal() {
         return Err(AppendFailure::code(ErrorCode::INVALID_TOPIC_EXCEPTION));
     }
+    if partition.is_mirrored() {
+        return Err(mirrored_failure(&context.broker.image(), partition.key().0));
+    }
     if batch.is_empty() && !is_message_set {
         return Err(AppendFailure::new(ErrorCode::INVALID_RECORD, "a produce request must contain a record batch"));
     }
@@ -292,6 +296,16 @@ fn resolve_partition(
         }
     }
     Ok((partition, batch))
+}
+
+/// Refuses a write to a mirrored partition. The producer retries while that is being promoted.
+#[cold]
+fn mirrored_failure(image: &Image, topic_id: Uuid) -> AppendFailure {
+    let is_promoted = image.mirrored_topic(topic_id).is_none_or(|mirrored| mirrored.is_promoted);
+    match image.topic_by_id(topic_id).map(|topic| image.check_not_mirrored(topic)) {
+        Some(Err(refusal)) if !is_promoted => AppendFailure::new(refusal.error, refusal.message),
+        _ => AppendFailure::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, "The topic is being promoted."),
+    }
 }
 
 /// Validates that `bytes` is exactly one v2 batch. The error codes follow Kafka, which locates a batch before

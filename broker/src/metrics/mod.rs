@@ -22,6 +22,7 @@ mod jmx_requests;
 mod jmx_sockets;
 mod jmx_topics;
 mod kafka_exporter;
+mod mirror;
 mod ottla;
 mod process;
 mod quotas;
@@ -114,6 +115,7 @@ fn write(
             transactions::write_marker_queues(view.broker, out);
             share_groups::write(&view, out);
             backup::write(&view, out);
+            mirror::write(&view, out);
             ottla::write(&view, out);
             client_telemetry::write(&view, out);
         }

@@ -19,7 +19,7 @@ use crate::disk_pool::{self, InlineWritePermit, WriterClass};
 use crate::error::AppendRejection;
 
 /// The appended offsets, and a receiver to await if the records must be durable.
-type PendingAppend = (LogAppendInfo, Option<oneshot::Receiver<DurabilityResult>>);
+pub(super) type PendingAppend = (LogAppendInfo, Option<oneshot::Receiver<DurabilityResult>>);
 
 type AppendResult = Result<PendingAppend, AppendRejection>;
 
@@ -182,7 +182,7 @@ fn append_from_client(
 }
 
 /// Appends as leader. `write` puts `size_bytes` of records into the log.
-fn append(
+pub(super) fn append(
     partition: &Arc<Partition>,
     size_bytes: usize,
     leader_epoch: i32,

@@ -3,6 +3,8 @@
 //! A caller names its reason, and the facts are looked up here. They may have changed since the caller's decision, so a refusal
 //! only leaves the records in place. Everything here blocks on the disk.
 
+use std::sync::atomic::Ordering;
+
 use bytes::Bytes;
 use state::cluster::{Image, PartitionBackup};
 use state::replica::PartitionFollower;
@@ -19,6 +21,8 @@ pub(crate) enum Trim {
     Request,
     /// The topic's retention, which keeps the records from this offset on.
     Retention { kept_from: i64 },
+    /// The log of a mirror's source starts at this offset.
+    SourceStart(i64),
     /// `ottla.log.retention.total.bytes`.
     TotalSize,
     /// The records stay in tiered storage.
@@ -42,6 +46,10 @@ impl Partition {
             Trim::Request => Deletion::Requested { below, high_watermark, is_internal },
             Trim::Retention { kept_from } => {
                 Deletion::Expired { below, high_watermark, is_leader, has_delete_policy, kept_from }
+            }
+            Trim::SourceStart(source_start) => {
+                let (is_mirrored, is_protected) = (self.is_mirrored(), self.is_protected.load(Ordering::Acquire));
+                Deletion::Mirrored { below, high_watermark, source_start, is_mirrored, is_protected }
             }
             Trim::TotalSize => Deletion::OverTotalSize { below, high_watermark, has_delete_policy, is_internal },
             Trim::Eviction => Deletion::Evicted { below, high_watermark, uploaded_below: self.evictable_end_offset() },

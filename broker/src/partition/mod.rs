@@ -7,6 +7,7 @@ pub(crate) mod fixture;
 mod flushing;
 mod log_dirs;
 mod maintenance;
+mod mirrored_log;
 mod read;
 mod registry;
 mod repair;
@@ -23,6 +24,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use protocol::records::MIRRORED_EPOCHS;
 use protocol::{ErrorCode, Uuid};
 use storage::{PartitionLog, StorageError};
 use tokio::sync::oneshot;
@@ -46,6 +48,7 @@ pub(crate) use maintenance::housekeeping::run_housekeeping;
 pub(crate) use maintenance::on_demand::{CleanupTask, clean_up_now};
 pub(crate) use maintenance::retention_defaults::{KnownDefaults, RetentionDefaults};
 pub(crate) use maintenance::total_retention::TotalRetention;
+pub(crate) use mirrored_log::abort_markers;
 pub(crate) use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
 };
@@ -294,6 +297,11 @@ impl Partition {
     pub(crate) fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         if epoch == -1 {
             return None;
+        }
+        if epoch < MIRRORED_EPOCHS.start && self.leader_epoch() >= MIRRORED_EPOCHS.start {
+            // The client has its position from the source of a mirror, whose records are valid as far as they were copied.
+            let last_mirrored = (MIRRORED_EPOCHS.end - 1).min(self.leader_epoch());
+            return self.end_offset_for_epoch(last_mirrored).map(|(_, end_offset)| (epoch, end_offset));
         }
         match epoch.cmp(&self.leader_epoch()) {
             std::cmp::Ordering::Less => {

@@ -241,6 +241,9 @@ impl SchemaRegistry {
             }
             return Ok(response);
         }
+        if let Err(refusal) = self.cluster.image().check_not_mirrored(topic) {
+            return Ok(Response::error(422, 42205, &refusal.message));
+        }
         self.handle_write(&loaded, partition, raw_request, caller).await
     }
 

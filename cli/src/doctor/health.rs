@@ -7,7 +7,6 @@ use std::time::Duration;
 use client::health::{BrokerReport, Finding, GroupLags, Members, Survey};
 use client::{ClientError, Cluster, Connection, StartOffset, Target, TopicPartition, fetch_committed};
 use protocol::ErrorCode;
-use protocol::messages::backup::BackupResponse;
 use protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
@@ -38,6 +37,7 @@ pub(super) async fn survey(
         members: Ok(None),
         reports: Vec::new(),
         backup: Ok(None),
+        mirrors: Ok(Vec::new()),
         groups: None,
     };
     for broker in connected {
@@ -48,6 +48,7 @@ pub(super) async fn survey(
         let is_replicated = |partition: &MetadataResponsePartition| partition.replica_nodes.len() > 1;
         survey.min_isrs = min_isrs(connection, &survey.metadata, is_replicated).await;
         survey.backup = within(check_timeout, async { if_permitted(crate::backup::status(connection).await) }).await;
+        survey.mirrors = within(check_timeout, async { if_permitted(crate::mirror::all(connection).await) }).await;
     }
     survey
 }
@@ -87,9 +88,9 @@ async fn describe_nodes(connection: &Connection) -> Option<RemoveNodesResponse> 
     connection.send_version(&RemoveNodesRequest::default(), 0).await.ok()
 }
 
-fn if_permitted(status: Result<Option<BackupResponse>, ClientError>) -> Result<Option<BackupResponse>, ClientError> {
+fn if_permitted<T: Default>(status: Result<T, ClientError>) -> Result<T, ClientError> {
     match status {
-        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Ok(None),
+        Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Ok(T::default()),
         status => status,
     }
 }
@@ -151,8 +152,8 @@ mod tests {
     #[test]
     fn a_failed_backup_check_is_an_error_unless_it_was_not_permitted() {
         let closed = ClientError::NoAnswer { address: "broker:9092".into(), reason: "it closed the connection" };
-        assert!(if_permitted(Err(closed)).is_err());
+        assert!(if_permitted::<()>(Err(closed)).is_err());
         let denied = ClientError::check("the backup", ErrorCode::CLUSTER_AUTHORIZATION_FAILED, None);
-        assert!(if_permitted(denied.map(|()| None)).is_ok());
+        assert!(if_permitted(denied).is_ok());
     }
 }

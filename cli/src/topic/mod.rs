@@ -455,7 +455,10 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
             )?,
             // The response has no message.
             Err(ClientError::Kafka { what, code: code @ ErrorCode::POLICY_VIOLATION, .. }) => {
-                let message = Some("the topic has ottla.deletion.protection, or cleanup.policy=compact".into());
+                let message = Some(
+                    "the topic has ottla.deletion.protection, or cleanup.policy=compact, or is a read-only mirror"
+                        .into(),
+                );
                 add_failure(&mut outcome, ClientError::Kafka { what, code, message });
             }
             Err(error) => add_failure(&mut outcome, error),

@@ -15,8 +15,9 @@ use super::node_failure::Topology;
 use super::reported::decode_warning;
 use super::{
     CLOCK_PROBLEM_KEY, Finding, GroupLags, NODE_AUTHENTICATION_KEY, OutageRole, Voter, WARNING_KEY, backup, clock,
-    disk, members, partitions, problem_groups, quorum, upgrade,
+    disk, members, mirror, partitions, problem_groups, quorum, upgrade,
 };
+use crate::mirror::MirrorStatus;
 
 const BROKER_RESOURCE_TYPE: i8 = 4;
 /// The settings that list the controllers.
@@ -40,6 +41,8 @@ pub struct Survey {
     pub reports: Vec<BrokerReport>,
     /// `None` if the broker has no such request, or the user may not send it.
     pub backup: Result<Option<BackupResponse>, String>,
+    /// Empty if the broker has no such request, or the user may not send it.
+    pub mirrors: Result<Vec<MirrorStatus>, String>,
     /// `None` while a broker is unreachable, because the requests would only time out.
     pub groups: Option<GroupLags>,
 }
@@ -121,6 +124,10 @@ impl Survey {
         findings.extend(match &self.backup {
             Ok(status) => status.as_ref().map(backup).unwrap_or_default(),
             Err(reason) => vec![Finding::warn("backup", format!("the check failed: {reason}"), LOG_REMEDY)],
+        });
+        findings.extend(match &self.mirrors {
+            Ok(mirrors) => mirrors.iter().flat_map(mirror).collect(),
+            Err(reason) => vec![Finding::warn("mirror", format!("the check failed: {reason}"), LOG_REMEDY)],
         });
         findings.extend(self.groups.take().into_iter().flat_map(GroupLags::findings));
         if findings.iter().all(|finding| finding.outage != Some(OutageRole::Cause)) {

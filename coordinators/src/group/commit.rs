@@ -179,7 +179,7 @@ where
     results
 }
 
-fn offset_value(
+pub(super) fn offset_value(
     topic: &CommitTopic,
     partition: &CommitPartition,
     expire_timestamp_ms: Option<i64>,
@@ -208,7 +208,7 @@ const MAX_TOPIC_NAME_BYTES: usize = 249;
 
 /// Increments `offset_count` if the group has no offset for this partition yet. Fails with `POLICY_VIOLATION` if that
 /// would exceed the group's limit.
-fn count_new_offset(
+pub(super) fn count_new_offset(
     entry: Option<&GroupEntry>,
     topic: &CommitTopic,
     partition: &CommitPartition,
@@ -312,6 +312,6 @@ pub(super) fn offset_tombstone(group_id: &str, topic: &str, partition: i32) -> G
     GroupRecord::OffsetCommit { key: offset_key(group_id, topic, partition), value: None }
 }
 
-fn offset_key(group_id: &str, topic: &str, partition: i32) -> OffsetKey {
+pub(super) fn offset_key(group_id: &str, topic: &str, partition: i32) -> OffsetKey {
     OffsetKey { group_id: group_id.to_owned(), topic: topic.to_owned(), partition }
 }

@@ -32,6 +32,7 @@ mod describe;
 mod expiry;
 mod group_state;
 mod heap_size;
+mod mirrored_offsets;
 mod offset_fetch;
 mod offsets;
 mod rebalance_event;
@@ -235,6 +236,9 @@ impl GroupCoordinator {
             GroupRequest::OffsetCommit(request) if is_share_group(&request.group_id) => {
                 GroupResponse::OffsetCommit(commit::fail_all(request.topics.clone(), not_found))
             }
+            GroupRequest::MirrorOffsets(group_id, topics) if is_share_group(group_id) => {
+                GroupResponse::OffsetCommit(commit::fail_all(topics.clone(), not_found))
+            }
             GroupRequest::TxnOffsetCommit(request) if is_share_group(&request.group_id) => {
                 GroupResponse::TxnOffsetCommit(commit::fail_all(request.topics.clone(), not_found))
             }
@@ -389,6 +393,9 @@ impl Machine for GroupCoordinator {
             GroupRequest::OffsetCommit(request) => self.commit(now, reply_to, request),
             GroupRequest::TxnOffsetCommit(request) => self.with_registry(now, reply_to, |groups, ctx| {
                 GroupResponse::TxnOffsetCommit(commit::commit_in_transaction(groups, request, ctx))
+            }),
+            GroupRequest::MirrorOffsets(group_id, topics) => self.with_registry(now, reply_to, |groups, ctx| {
+                GroupResponse::OffsetCommit(mirrored_offsets::commit(groups, &group_id, topics, ctx))
             }),
             GroupRequest::OffsetFetch(request) => self.with_registry(now, reply_to, |groups, _| {
                 let options =

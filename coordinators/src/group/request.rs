@@ -25,6 +25,8 @@ pub enum GroupRequest {
     OffsetCommit(OffsetCommitRequest),
     /// TxnOffsetCommit.
     TxnOffsetCommit(TxnOffsetCommitRequest),
+    /// A mirror's offsets for the group with this ID. The response is that of OffsetCommit.
+    MirrorOffsets(String, Vec<CommitTopic>),
     /// OffsetFetch.
     OffsetFetch(OffsetFetchRequest),
     /// OffsetDelete.

@@ -75,6 +75,7 @@ impl Image {
                 CommandResult::Items(self.report_replicas(*replica, reports))
             }
             Command::ChangeBackup(change) => CommandResult::Items(vec![self.change_backup(change)]),
+            Command::ChangeMirrors(change) => CommandResult::Items(self.change_mirrors(change)),
             Command::ChangeNodes(change) => self.change_nodes(change),
             Command::MoveReplicas(moves) => CommandResult::Items(self.move_replicas(moves)),
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use protocol::records::{MIRRORED_EPOCHS, is_mirrored_epoch};
 use protocol::{ErrorCode, Uuid};
 
 use super::api_error::ApiError;
@@ -78,14 +79,20 @@ impl Image {
                 let restore = image.backup.as_mut().and_then(|backup| Arc::make_mut(backup).restore.as_mut());
                 let restore = restore.filter(|restore| restore.imported_records == *first_record);
                 restore.ok_or_else(concurrent_change)?.imported_records = *end_record;
-                topics.iter().try_for_each(|topic| image.restore_topic(topic))?;
+                topics.iter().try_for_each(|topic| image.restore_topic(topic, topic.source.leader_epoch))?;
                 records.iter().for_each(|record| image.import_record(record));
+                // The original cluster may still be running, or may have been promoted since.
+                image.pause_mirrors();
                 *self = image;
             }
             BackupChange::CompleteRestore => {
                 self.backup.iter_mut().for_each(|backup| Arc::make_mut(backup).restore = None)
             }
-            BackupChange::RestoreTopic(topic) => self.restore_topic(topic)?,
+            BackupChange::RestoreTopic(topic) => {
+                // The copy of a mirrored topic belongs to no mirror.
+                let epoch = topic.source.leader_epoch;
+                self.restore_topic(topic, if is_mirrored_epoch(epoch) { MIRRORED_EPOCHS.end } else { epoch })?;
+            }
             BackupChange::ReplicasRestored { topic_id, broker_id } => {
                 if let Some(mut restore) = self.topic_restores.remove(topic_id) {
                     Arc::make_mut(&mut restore).pending_brokers.remove(broker_id);
@@ -154,11 +161,15 @@ impl Image {
         }
     }
 
-    fn restore_topic(&mut self, RestoredTopic { topic: new, source }: &RestoredTopic) -> Result<(), ApiError> {
+    fn restore_topic(
+        &mut self,
+        RestoredTopic { topic: new, source }: &RestoredTopic,
+        leader_epoch: i32,
+    ) -> Result<(), ApiError> {
         self.check_topic_identity(new)?;
         self.check_assignments(&new.assignments, new.assignments.first().map_or(0, Vec::len))?;
         // Clients that survived the original cluster may have seen later epochs than the restore point has.
-        self.add_topic(new, source.leader_epoch.saturating_add(LEADER_EPOCH_GAP));
+        self.add_topic(new, leader_epoch.saturating_add(LEADER_EPOCH_GAP));
         for (partition, backup) in &source.tiered {
             let id = PartitionId { topic_id: new.id, partition: *partition };
             self.partition_backups.insert(id, Arc::new(backup.clone()));
@@ -191,6 +202,7 @@ impl Record {
             Record::Configs { resource, .. } => !matches!(resource, ConfigResource::Broker(_)),
             Record::Cluster { .. } | Record::Topic { .. } | Record::ClientQuotas { .. } => true,
             Record::Acl(_) | Record::ScramCredentials { .. } | Record::DelegationToken(_) => true,
+            Record::Mirror { .. } | Record::MirroredTopic { .. } => true,
             Record::Broker(_) | Record::Node { .. } | Record::LastAllocatedNodeId(_) => false,
             Record::Backup(_) | Record::PartitionBackup { .. } | Record::TopicRestore { .. } => false,
         }

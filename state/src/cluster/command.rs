@@ -16,6 +16,7 @@ use super::delegation_token::DelegationToken;
 use super::image::{ConfigResource, Listener};
 use super::log_election_state::{LogReport, Loss};
 use super::metadata_version::MetadataVersion;
+use super::mirror_state::MirrorChange;
 use super::node_state::NodeChange;
 use super::scram_credential::ScramAlteration;
 use super::serde_adapters;
@@ -134,6 +135,8 @@ pub enum Command {
     MoveReplicas(Vec<ReplicaMove>),
     /// Changes the state of the backup. Requires [`MetadataVersion::V3`].
     ChangeBackup(BackupChange),
+    /// Changes the mirrors. Requires [`MetadataVersion::V4`].
+    ChangeMirrors(MirrorChange),
 }
 
 impl Command {
@@ -166,6 +169,7 @@ impl Command {
                 !matches!(change, NodeChange::AllocateId { .. } | NodeChange::SetBalancing { .. })
             }
             Command::ChangeBackup(change) => matches!(change, BackupChange::RestoreTopic(_)),
+            Command::ChangeMirrors(change) => !matches!(change, MirrorChange::SetDivergence { .. }),
             Command::RaiseMetadataVersion(_) => false,
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,

@@ -30,6 +30,7 @@ impl Image {
             + growth(&before.scram, &self.scram, |user, credentials| user_bytes(user, credentials))
             + growth(&before.tokens, &self.tokens, |_, token| token_bytes(token))
             + growth(&before.partition_backups, &self.partition_backups, |_, _| 384)
+            + growth(&before.mirrored_topics, &self.mirrored_topics, |_, _| 1024)
     }
 }
 

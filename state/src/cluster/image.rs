@@ -13,6 +13,7 @@ use super::client_quota::{QuotaEntity, Quotas};
 use super::cow_map::SharedMap;
 use super::delegation_token::DelegationToken;
 use super::metadata_version::MetadataVersion;
+use super::mirror_state::{Mirror, MirroredTopic};
 use super::node_state::NodeState;
 use super::partition::PartitionState;
 use super::scram_credential::ScramCredentials;
@@ -49,6 +50,9 @@ pub struct Image {
     pub(super) partition_backups: SharedMap<PartitionId, Arc<PartitionBackup>>,
     /// Keyed by topic ID.
     pub(super) topic_restores: SharedMap<Uuid, Arc<TopicRestore>>,
+    pub(super) mirrors: SharedMap<Arc<str>, Arc<Mirror>>,
+    /// Keyed by topic ID.
+    pub(super) mirrored_topics: SharedMap<Uuid, Arc<MirroredTopic>>,
     pub(super) next_producer_id: i64,
     /// The controller's static `min.insync.replicas`, used where there is no override.
     pub(super) min_insync_replicas: Option<i32>,
@@ -200,6 +204,7 @@ impl Image {
         self.topics.remove(&*topic.name);
         self.default_factor_topics.remove(&id);
         self.topic_restores.remove(&id);
+        self.mirrored_topics.remove(&id);
         for partition in 0..topic.partition_count() {
             self.partition_backups.remove(&PartitionId { topic_id: id, partition });
         }

@@ -19,8 +19,10 @@ impl MetadataVersion {
     pub const V2: MetadataVersion = MetadataVersion(2);
     /// Adds the commands and fields with which nodes join and leave a running cluster, and those of the backup.
     pub const V3: MetadataVersion = MetadataVersion(3);
+    /// Adds mirrors, and lets the log start offset decide between equally complete logs in an election.
+    pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
-    pub const LATEST: MetadataVersion = MetadataVersion::V3;
+    pub const LATEST: MetadataVersion = MetadataVersion::V4;
 
     pub(super) fn is_v1(&self) -> bool {
         *self == MetadataVersion::V1

@@ -33,6 +33,8 @@ mod log_election;
 mod log_election_state;
 mod log_summary;
 mod metadata_version;
+mod mirror_state;
+mod mirror_store;
 mod node_changes;
 mod node_state;
 mod partition;
@@ -71,6 +73,10 @@ pub use log_election::LeaderlessReason;
 pub use log_election_state::{LogElection, LogReport, Loss, ReplicaLoss};
 pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
+pub use mirror_state::{
+    FinishedPartition, Mirror, MirrorChange, MirrorEnd, MirrorSpec, MirroredTopic, NewMirroredTopic,
+};
+pub use mirror_store::{MIRRORS_MAX, PRODUCER_ID_FLOORS};
 pub use node_state::{Balancing, NodeChange, NodeState, Removal};
 pub use partition::{NO_LEADER, PartitionState};
 pub use placement::{TopicDefaults, TopicLayout, check_replicas, place_new_partitions, place_topic};

@@ -73,6 +73,7 @@ impl Image {
         self.metadata_version = MetadataVersion::LATEST;
         // The recovered node may be the only one left, so its removal must not continue.
         Arc::make_mut(&mut self.nodes).remove(&node_id);
+        self.pause_mirrors();
         self.next_broker_epoch += BROKER_EPOCH_GAP;
         self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP);
         for broker in Arc::make_mut(&mut self.brokers).values_mut().map(Arc::make_mut) {

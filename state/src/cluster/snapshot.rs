@@ -15,6 +15,7 @@ use super::client_quota::{QuotaEntity, QuotaValue};
 use super::delegation_token::DelegationToken;
 use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
 use super::metadata_version::MetadataVersion;
+use super::mirror_state::{Mirror, MirroredTopic};
 use super::node_state::NodeState;
 use super::partition::PartitionState;
 use super::scram_credential::StoredScramCredential;
@@ -107,6 +108,14 @@ pub enum Record {
         topic_id: Uuid,
         restore: TopicRestore,
     },
+    /// A mirror.
+    Mirror { name: String, mirror: Mirror },
+    /// The origin of a topic that a mirror has created.
+    MirroredTopic {
+        #[serde(with = "serde_adapters::uuid")]
+        topic_id: Uuid,
+        mirrored: MirroredTopic,
+    },
 }
 
 /// A snapshot record that no valid image can produce.
@@ -160,7 +169,20 @@ impl Image {
         let last_id =
             (self.last_allocated_node_id > 0).then_some(Record::LastAllocatedNodeId(self.last_allocated_node_id));
         let records = std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas);
-        records.chain(security_records).chain(nodes).chain(last_id).chain(self.backup_records())
+        records
+            .chain(security_records)
+            .chain(nodes)
+            .chain(last_id)
+            .chain(self.backup_records())
+            .chain(self.mirror_records())
+    }
+
+    fn mirror_records(&self) -> impl Iterator<Item = Record> {
+        let mirrors =
+            self.mirrors().map(|(name, mirror)| Record::Mirror { name: name.to_owned(), mirror: (**mirror).clone() });
+        let topics = self.mirrored_topics.iter();
+        mirrors
+            .chain(topics.map(|(id, mirrored)| Record::MirroredTopic { topic_id: *id, mirrored: (**mirrored).clone() }))
     }
 
     fn backup_records(&self) -> impl Iterator<Item = Record> {
@@ -220,6 +242,10 @@ impl Image {
             }
             Record::TopicRestore { topic_id, restore } => {
                 self.topic_restores.insert(topic_id, Arc::new(restore));
+            }
+            Record::Mirror { name, mirror } => drop(self.mirrors.insert(name.into(), Arc::new(mirror))),
+            Record::MirroredTopic { topic_id, mirrored } => {
+                self.mirrored_topics.insert(topic_id, Arc::new(mirrored));
             }
             Record::LastAllocatedNodeId(node_id) => self.last_allocated_node_id = node_id,
             Record::Configs { resource, configs } => {

@@ -101,11 +101,7 @@ impl Image {
     }
 
     pub(super) fn add_topic(&mut self, new: &NewTopic, leader_epoch: i32) {
-        let partitions = new
-            .assignments
-            .iter()
-            .map(|replicas| PartitionState { leader_epoch, ..self.new_partition(replicas) })
-            .collect();
+        let partitions = new.assignments.iter().map(|replicas| self.new_partition(replicas, leader_epoch)).collect();
         self.insert_topic(Topic { id: new.id, name: new.name.as_str().into(), partitions });
         if new.follows_default_factor {
             self.default_factor_topics.insert(new.id, ());
@@ -117,10 +113,10 @@ impl Image {
 
     /// Builds the state of a new partition. Only active brokers start in the ISR, because an offline broker has not
     /// created the partition's log.
-    fn new_partition(&self, replicas: &[i32]) -> PartitionState {
+    fn new_partition(&self, replicas: &[i32], leader_epoch: i32) -> PartitionState {
         let isr: Vec<i32> = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();
         let leader = isr.first().copied().unwrap_or(NO_LEADER);
-        PartitionState::new(replicas.to_vec(), isr, leader)
+        PartitionState { leader_epoch, ..PartitionState::new(replicas.to_vec(), isr, leader) }
     }
 
     pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<(), ApiError> {
@@ -132,10 +128,19 @@ impl Image {
 
     pub(super) fn create_partitions(&mut self, topics: &[NewPartitions]) -> Vec<Result<(), ApiError>> {
         let mut partitions_left = MAX_PARTITIONS_PER_COMMAND;
-        topics.iter().map(|new_partitions| self.add_partitions(new_partitions, &mut partitions_left)).collect()
+        let add = |new: &NewPartitions| {
+            self.topic_by_id(new.topic_id).map_or(Ok(()), |topic| self.check_not_mirrored(topic))?;
+            self.add_partitions(new, 0, &mut partitions_left)
+        };
+        topics.iter().map(add).collect()
     }
 
-    fn add_partitions(&mut self, new_partitions: &NewPartitions, partitions_left: &mut usize) -> Result<(), ApiError> {
+    pub(super) fn add_partitions(
+        &mut self,
+        new_partitions: &NewPartitions,
+        leader_epoch: i32,
+        partitions_left: &mut usize,
+    ) -> Result<(), ApiError> {
         let topic =
             self.topic_by_id(new_partitions.topic_id).ok_or_else(|| unknown_topic_id(new_partitions.topic_id))?;
         check_partition_increase(topic, new_partitions.count)?;
@@ -152,7 +157,9 @@ impl Image {
         self.check_assignments(&new_partitions.assignments, topic.partitions[0].replication_factor())?;
         *partitions_left = partitions_left.checked_sub(missing).ok_or_else(too_many_partitions)?;
         let mut topic = Topic::clone(topic);
-        topic.partitions.extend(new_partitions.assignments.iter().map(|replicas| self.new_partition(replicas)));
+        topic
+            .partitions
+            .extend(new_partitions.assignments.iter().map(|replicas| self.new_partition(replicas, leader_epoch)));
         self.insert_topic(topic);
         Ok(())
     }

@@ -16,6 +16,8 @@ pub enum Deletion<'a> {
     Requested { below: i64, high_watermark: i64, is_internal: bool },
     /// The records exceed the topic's retention. Those from `kept_from` on wait for a restore point.
     Expired { below: i64, high_watermark: i64, is_leader: bool, has_delete_policy: bool, kept_from: i64 },
+    /// The source of a mirrored partition has the same history, and has deleted the records below `source_start`.
+    Mirrored { below: i64, high_watermark: i64, source_start: i64, is_mirrored: bool, is_protected: bool },
     /// The directory exceeds its total size limit.
     OverTotalSize { below: i64, high_watermark: i64, has_delete_policy: bool, is_internal: bool },
     /// The records stay in tiered storage, where they have been found up to `uploaded_below`.
@@ -72,6 +74,9 @@ impl Deletion<'_> {
             Requested { below, high_watermark, is_internal } => below <= high_watermark && !is_internal,
             Expired { below, high_watermark, is_leader, has_delete_policy, kept_from } => {
                 below <= high_watermark && below <= kept_from && is_leader && has_delete_policy
+            }
+            Mirrored { below, high_watermark, source_start, is_mirrored, is_protected } => {
+                below <= high_watermark && below <= source_start && is_mirrored && !is_protected
             }
             OverTotalSize { below, high_watermark, has_delete_policy, is_internal } => {
                 below <= high_watermark && has_delete_policy && !is_internal

@@ -42,3 +42,13 @@ fn only_the_leader_expires_records_and_only_those_that_are_committed_and_backed_
     assert!(![expired(6, 9, true), expired(5, 4, true), expired(5, 5, false)].iter().any(|expired| expired.is_safe()));
     assert!(!Evicted { below: 5, high_watermark: 9, uploaded_below: 4 }.is_safe());
 }
+
+#[test]
+fn mirror_deletes_only_what_its_source_has_deleted() {
+    let follow = |below, source_start, is_mirrored, is_protected| {
+        Mirrored { below, high_watermark: 5, source_start, is_mirrored, is_protected }.is_safe()
+    };
+    assert!(follow(5, 5, true, false));
+    assert!(!follow(5, 4, true, false) && !follow(6, 9, true, false));
+    assert!(!follow(5, 5, false, false) && !follow(5, 5, true, true));
+}

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::{Bytes, BytesMut};
-use protocol::records::{Batch, TimestampType, patch};
+use protocol::records::{Batch, TimestampType, is_mirrored_epoch, patch};
 
 use super::{LogAppendInfo, PartitionLog, WriterState};
 use crate::batch_validation::{self, AppendOrigin};
@@ -129,6 +129,9 @@ impl PartitionLog {
         leader_epoch: i32,
         now_ms: i64,
     ) -> Result<LogAppendInfo, AppendError> {
+        if is_mirrored_epoch(leader_epoch) {
+            return Err(AppendError::Mirrored);
+        }
         let config = self.config();
         let base_offset = self.log_end_offset();
         patch::set_base_offset(&mut batch, base_offset);

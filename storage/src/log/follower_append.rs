@@ -48,15 +48,26 @@ impl PartitionLog {
     ) -> Result<FollowerAppendInfo, AppendError> {
         let mut writer = self.writer()?;
         writer.role.check_not_leader()?;
+        self.append_unchanged(&mut writer, &batches, max_epoch, now_ms)
+    }
+
+    /// Appends batches at their own offsets, as [`PartitionLog::append_as_follower`] describes.
+    pub(super) fn append_unchanged(
+        &self,
+        writer: &mut WriterState,
+        batches: &Bytes,
+        max_epoch: i32,
+        now_ms: i64,
+    ) -> Result<FollowerAppendInfo, AppendError> {
         let config = self.config();
-        let valid = self.valid_prefix(&batches, max_epoch)?;
+        let valid = self.valid_prefix(batches, max_epoch)?;
         let (mut rest, mut position) = (&valid[..], 0);
         while let Some(first) = rest.first() {
-            let segment = self.follower_segment_for(&mut writer, first, &config, now_ms)?;
+            let segment = self.follower_segment_for(writer, first, &config, now_ms)?;
             let (run, later) = rest.split_at(self.count_fitting(&segment, rest, &config, now_ms)?);
             let end = position + run.iter().map(Batch::size_bytes).sum::<usize>();
             let run = BatchRun { batches: run, bytes: batches.slice(position..end) };
-            self.write_run(&mut writer, &segment, &run, &config, now_ms)?;
+            self.write_run(writer, &segment, &run, &config, now_ms)?;
             (rest, position) = (later, end);
         }
         let records = valid.iter().map(|batch| u64::try_from(batch.record_count()).unwrap_or(0)).sum();

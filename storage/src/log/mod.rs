@@ -16,6 +16,7 @@ mod idle_files;
 mod index_rebuild;
 mod invariants;
 mod journaling;
+mod mirror_append;
 pub(crate) mod offset_gaps;
 pub(crate) mod pending_deletes;
 mod read;

@@ -6,6 +6,9 @@
 //!
 //! The state is a function of the log's batches, and snapshots (`snapshot.rs`) only speed up loading. The exception is
 //! pending verifications (`verification.rs`), which exist only in memory.
+//!
+//! Of a mirrored batch's producer, only the open transaction is kept. Its ID is another cluster's, and a local producer
+//! with the same one would have its batches taken for duplicates.
 
 mod replay;
 mod snapshot;
@@ -16,7 +19,7 @@ mod verification;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use protocol::records::Batch;
+use protocol::records::{Batch, is_mirrored_epoch};
 
 pub(crate) use replay::load_producers;
 pub(crate) use snapshot_files::{remove_old_snapshots, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
@@ -195,6 +198,9 @@ impl ProducerStates {
         if !batch.has_producer_id() {
             return None;
         }
+        if is_mirrored_epoch(batch.partition_leader_epoch()) {
+            return self.apply_mirrored(batch, now_ms);
+        }
         if batch.is_control() {
             return self.apply_marker(batch, now_ms);
         }
@@ -218,6 +224,26 @@ impl ProducerStates {
             }
             // The transaction is now open on this partition, so its pending verification is no longer needed.
             self.verifications.remove(id);
+        }
+        None
+    }
+
+    fn apply_mirrored(&mut self, batch: &Batch<'_>, now_ms: i64) -> Option<CompletedTxn> {
+        let id = batch.producer_id();
+        if batch.is_control() {
+            let completed = self.apply_marker(batch, now_ms);
+            if self.producers.get(&id).is_some_and(|producer| producer.txn_first_offset.is_none()) {
+                self.producers.remove(&id);
+                self.count_contribution.set(self.producers.len());
+            }
+            return completed;
+        }
+        // Compaction may have emptied the last batch of an aborted transaction, and then the marker too.
+        if batch.is_transactional() && batch.record_count() > 0 {
+            let producer = self.entry(batch, now_ms);
+            producer.last_timestamp = batch.max_timestamp();
+            let first_offset = *producer.txn_first_offset.get_or_insert(batch.base_offset());
+            self.open_txns.insert(first_offset, id);
         }
         None
     }

@@ -64,7 +64,7 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
     }
     let report = doctor(&broker.address);
     assert!(
-        report.contains("not finalized") && report.contains("upgrade --feature ottla.metadata.version=3"),
+        report.contains("not finalized") && report.contains("upgrade --feature ottla.metadata.version=4"),
         "{report}"
     );
     features(&broker.address, "upgrade --release-version 4.3 --dry-run").unwrap();
@@ -76,15 +76,17 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
 
     features(&broker.address, "upgrade --feature ottla.metadata.version=2").unwrap();
     assert_eq!(state(&broker), (2, 2));
-    features(&broker.address, "upgrade --release-version 4.3").unwrap();
+    features(&broker.address, "upgrade --feature ottla.metadata.version=3").unwrap();
     assert_eq!(state(&broker), (3, 4));
-    broker.await_line(&["INFO", "upgrade finalized", "metadata_version=3"]);
+    features(&broker.address, "upgrade --release-version 4.3").unwrap();
+    assert_eq!(state(&broker), (4, 5));
+    broker.await_line(&["INFO", "upgrade finalized", "metadata_version=4"]);
     assert!(!doctor(&broker.address).contains("not finalized"));
     let refusal = features(&broker.address, "downgrade --feature ottla.metadata.version=2 --unsafe").unwrap_err();
     assert!(refusal.contains("restore all data directories from a backup"), "{refusal}");
 
     fs::remove_file(broker.data_dir().join("ottla-format")).unwrap();
-    assert_eq!(state(&broker.restart()), (3, 4), "a lost format file is restored");
+    assert_eq!(state(&broker.restart()), (4, 5), "a lost format file is restored");
 }
 
 #[test]
@@ -133,7 +135,7 @@ fn upgrade_is_finalized_after_the_delay_unless_that_is_disabled() {
     assert_eq!((finalized_level(&broker.address), format(&broker.data_dir())), (2, 2));
     let broker = broker.restart_with(&["ottla.upgrade.finalize.delay.ms=100"]);
     broker.await_line(&["INFO", "upgrade finalized", "ottla.upgrade.finalize.delay.ms"]);
-    assert_eq!(format(&broker.data_dir()), 4);
+    assert_eq!(format(&broker.data_dir()), 5);
 }
 
 #[tokio::test]

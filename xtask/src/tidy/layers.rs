@@ -27,6 +27,7 @@ const LAYERS: &[&[&str]] = &[
     &["authn", "cluster", "fetch_session"],
     &["conversion", "coordinator", "replication"],
     &["backup", "schema_registry", "share"],
+    &["mirror"],
     &["broker"],
     &["context", "health"],
     &["handlers"],

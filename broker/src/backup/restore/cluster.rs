@@ -270,6 +270,9 @@ impl Backup {
         let archive = &source(&self.remote);
         let point = archive.point(point_key).await?;
         let (saved, table) = (archive.metadata(&point).await?, archive.partitions(&point).await?);
+        if saved.iter().any(|record| matches!(record, Record::Mirror { .. })) {
+            self.cluster.require_metadata_version(MetadataVersion::V4, "the restored cluster has mirrors").await?;
+        }
         let (saved_topics, config) = (saved_topics(&saved), self.restored_config(&saved));
         let retention = RetentionGuard { archive, point: &point, config: &config };
         loop {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use archive::{Archive, BlockStream, Coverage, PartitionPoint};
 use futures_util::{StreamExt, stream};
 use protocol::Uuid;
+use protocol::records::is_mirrored_epoch;
 use state::cluster::{BackupChange, Image, PartitionState};
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
@@ -116,8 +117,15 @@ async fn download_topic(
     }
     let read_ahead_bytes =
         cluster.config().limits.bucket_transfer_bytes() / replicas.len().clamp(1, CONCURRENT_PARTITIONS);
+    // This must not depend on the present, in which a replica that has finished may have been promoted.
+    let was_mirrored = rows.iter().all(|row| is_mirrored_epoch(row.leader_epoch));
     let download = |index: usize| {
-        download_partition(backup, archive, &replicas[index].0, replicas[index].1, time_ms, read_ahead_bytes)
+        let (partition, row) = &replicas[index];
+        async move {
+            download_partition(backup, archive, partition, row, read_ahead_bytes).await?;
+            let (point, stays_mirrored) = ((*row).clone(), was_mirrored && partition.id() == row.partition);
+            write(partition, move |partition| partition.finish_restore(&point, time_ms, stays_mirrored)).await
+        }
     };
     // A download is never cancelled because another has failed: its last append would race with the retry.
     let results: Vec<_> =
@@ -130,7 +138,6 @@ async fn download_partition(
     archive: &Archive,
     partition: &Arc<Partition>,
     point: &PartitionPoint,
-    time_ms: i64,
     read_ahead_bytes: usize,
 ) -> Result<(), BackupError> {
     // A copy has its own topic ID, so it cannot share the original's objects.
@@ -166,8 +173,7 @@ async fn download_partition(
     if point.coverage == Coverage::Incomplete {
         error!(%partition, first = point.end_offset, "records may be missing from the restored partition: it was unavailable at the restore point");
     }
-    let point = point.clone();
-    write(partition, move |partition| partition.finish_restore(&point, time_ms)).await
+    Ok(())
 }
 
 async fn write<T: Send + 'static, E: Display + Send + 'static>(

@@ -5,6 +5,7 @@ pub(super) mod client_metrics;
 pub(super) mod deletion_protection;
 pub(super) mod describe;
 pub(super) mod group;
+pub(super) mod mirrored_topic;
 pub(super) mod share_group;
 pub(super) mod streams_group;
 pub(super) mod tiered_topic;

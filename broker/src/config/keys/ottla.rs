@@ -107,6 +107,13 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          It is ignored once the directory has Ottla's data.",
     ),
     Key::broker(
+        "ottla.mirror.config.dir",
+        String,
+        "",
+        "A directory with the TLS and SASL settings for mirrors' sources. Mirror NAME uses the client properties file \
+         `NAME.properties` there, if it exists.",
+    ),
+    Key::broker(
         "ottla.join",
         List,
         "",

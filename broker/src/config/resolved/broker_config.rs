@@ -227,6 +227,11 @@ impl BrokerConfig {
         TypedReader(&self.layers).duration("ottla.upgrade.finalize.delay.ms")
     }
 
+    /// `ottla.mirror.config.dir`.
+    pub(crate) fn mirror_config_dir(&self) -> Option<std::path::PathBuf> {
+        TypedReader(&self.layers).text("ottla.mirror.config.dir").filter(|dir| !dir.is_empty()).map(Into::into)
+    }
+
     /// Checks that `text` is a valid `advertised.listeners` value for the current listeners.
     ///
     /// # Errors

@@ -57,6 +57,10 @@ impl ClusterView {
             Some(backup) => backup.describe(0).await,
             None => status_without_bucket(broker.cluster()),
         };
+        let mirrors = match image.mirrors().next() {
+            Some(_) => super::mirrors::statuses(session).await.map_err(|error| error.message),
+            None => Ok(Vec::new()),
+        };
         let has_groups = is_current && session.health().running_broker().is_some();
         let survey = Survey {
             bootstrap: metadata.brokers.first().map(|first| join_address(&first.host, first.port)).unwrap_or_default(),
@@ -67,6 +71,7 @@ impl ClusterView {
             members: Ok(Some(self.members)),
             reports: self.reports,
             backup: Ok(Some(backup)),
+            mirrors,
             groups: if has_groups { Some(group_lags(session).await) } else { None },
         };
         let mut findings = survey.check(access);

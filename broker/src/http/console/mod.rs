@@ -14,6 +14,7 @@ mod groups;
 mod json_list;
 mod kafka_client;
 mod message_search_route;
+mod mirrors;
 mod params;
 mod partition_scan;
 mod payload;
@@ -173,7 +174,7 @@ fn allowed_methods(path: &str) -> &'static str {
     let segments = parse_target(path, "").map(|(segments, _)| segments).unwrap_or_default();
     match segments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["cluster" | "me" | "reassignments" | "lag" | "groups" | "users" | "connectors" | "snippets"]
-        | ["backup" | "storage" | "transactions"]
+        | ["backup" | "mirrors" | "storage" | "transactions"]
         | ["topics", _, "groups" | "schemas"]
         | ["groups", _, "history"]
         | ["acls", "check"] => "GET, HEAD",
@@ -184,6 +185,7 @@ fn allowed_methods(path: &str) -> &'static str {
         ["topics", _, "messages"] | ["acls"] => "GET, HEAD, POST, DELETE",
         ["topics", _, "partitions" | "replicas" | "replay"]
         | ["connectors", _, ..]
+        | ["mirrors", _, "pause" | "resume"]
         | ["backup", "restore" | "verify"] => "POST",
         ["topics", _, "settings"] => "PATCH",
         ["groups", _, "offsets"] => "POST, DELETE",
@@ -244,7 +246,7 @@ async fn route(
         ("GET", ["quotas"]) => respond(&session, quotas::list(&session)).await,
         (
             _,
-            ["users" | "acls" | "quotas" | "connectors" | "snippets" | "backup", ..]
+            ["users" | "acls" | "quotas" | "connectors" | "snippets" | "backup" | "mirrors", ..]
             | ["brokers" | "topics" | "groups", _, "settings"],
         ) => Ok(ok_json(Box::pin(route_admin(&session, method, &path, request, &query)).await?)),
         (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me" | "reassignments" | "storage" | "transactions"]) => {
@@ -254,7 +256,7 @@ async fn route(
     }
 }
 
-/// Routes requests for settings, users, ACLs, quotas, the backup, connectors and client snippets.
+/// Routes requests for settings, users, ACLs, quotas, the backup, mirrors, connectors and client snippets.
 async fn route_admin(
     session: &ConsoleSession,
     method: &str,
@@ -272,6 +274,10 @@ async fn route_admin(
         ("GET", ["backup", "points"]) => backup::list_points(session).await,
         ("POST", ["backup", "points"]) => backup::request_point(session).await,
         ("POST", ["backup", "restore"]) => backup::restore_topic(session, &request.body).await,
+        ("GET", ["mirrors"]) => mirrors::list(session).await,
+        ("POST", ["mirrors", name, verb @ ("pause" | "resume")]) => {
+            mirrors::set_paused(session, name, *verb == "pause").await
+        }
         ("PUT", ["users", name]) => users::set(session, name, &request.body).await,
         ("DELETE", ["users", name]) => users::delete(session, name).await,
         ("POST", ["acls"]) => acls::add(session, &request.body).await,

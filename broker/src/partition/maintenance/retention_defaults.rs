@@ -118,6 +118,9 @@ impl Partition {
     /// Returns `retention.ms` and `retention.bytes` as they apply now. One that is this broker's default is raised to what
     /// a majority has.
     pub(crate) fn agreed_retention(&self, topic: &LogConfig) -> (Option<u64>, Option<u64>) {
+        if self.follows_source_start() {
+            return (None, None);
+        }
         let retention_ms = topic.retention_ms.filter(|_| !self.is_retention_held());
         let Some((own, all)) = self.retention_defaults() else { return (retention_ms, topic.retention_bytes) };
         let agreed = |value: Option<u64>, default: fn(&RetentionDefaults) -> Option<u64>| {

@@ -35,8 +35,14 @@ impl Partition {
         Ok(())
     }
 
-    /// Aborts the transactions that were open at the restore point, and flushes the log. Blocks on the disk.
-    pub(crate) fn finish_restore(&self, point: &PartitionPoint, timestamp: i64) -> Result<(), AppendError> {
+    /// Aborts the transactions that were open at the restore point, unless a mirror will copy their ends, and flushes the log.
+    /// Blocks on the disk.
+    pub(crate) fn finish_restore(
+        &self,
+        point: &PartitionPoint,
+        timestamp: i64,
+        stays_mirrored: bool,
+    ) -> Result<(), AppendError> {
         let leader_epoch = point.leader_epoch.saturating_add(RESTORE_EPOCH_GAP);
         if self.log_end_offset() < point.end_offset {
             // The last records were compacted away or skipped. An empty batch keeps their offsets from being reused.
@@ -44,7 +50,8 @@ impl Partition {
             let empty = BatchBuilder::new(last_offset).last_offset(last_offset).leader_epoch(point.leader_epoch);
             self.append_restored(empty.build().into())?;
         }
-        for producer in self.log().producers().iter().filter(|producer| producer.current_txn_start_offset.is_some()) {
+        let producers = if stays_mirrored { Vec::new() } else { self.log().producers() };
+        for producer in producers.iter().filter(|producer| producer.current_txn_start_offset.is_some()) {
             let marker = EndTxnMarker { committed: false, coordinator_epoch: producer.coordinator_epoch.max(0) };
             let position = MarkerPosition { offset: self.log_end_offset(), leader_epoch, timestamp };
             let fencing_epoch = producer.producer_epoch.saturating_add(1);
