@@ -296,3 +296,16 @@ fn a_leader_that_has_committed_other_records_stays_and_the_election_becomes_uncl
     cluster.dispute(2);
     assert_eq!(cluster.outcome(), (1, true), "the election is marked unclean");
 }
+
+#[test]
+fn replica_that_missed_a_deletion_loses_a_tie() {
+    // One replica alone may have trimmed its log by a wrong clock.
+    for (version, starts, leader) in [(4, [0, 50, 50], 2), (4, [0, 50, 0], 1), (3, [0, 50, 50], 1)] {
+        let mut cluster = Cluster::new(&[1, 2, 3], "1");
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+        [2, 3, 1].into_iter().for_each(|id| cluster.fence(id));
+        (1..=3).for_each(|id| cluster.restart(id));
+        (1..=3).zip(starts).for_each(|(id, start)| cluster.report(id, LogSummary { start, ..records(100) }));
+        assert_eq!(cluster.outcome(), (leader, false), "version {version}, starts {starts:?}");
+    }
+}

@@ -11,6 +11,7 @@ use std::fmt;
 use super::image::Image;
 use super::log_election_state::{LogReport, Loss, ReplicaLoss};
 use super::log_summary::{LogPosition, LogSummary};
+use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
 
 /// Why the controller cannot elect a leader from the logs that the replicas have reported.
@@ -127,9 +128,16 @@ impl Image {
     pub(super) fn best_log(&self, partition: &PartitionState) -> Option<BestLog> {
         let readable = self.active_reports(partition).filter(|report| !report.is_damaged).collect();
         let reports = partition.consistent_reports(readable);
+        // Of equally complete logs, one that has missed a deletion would bring its records back. What one replica has trimmed
+        // on its own does not count.
+        let has_missed_deletion = |log: &LogSummary| {
+            self.metadata_version >= MetadataVersion::V4
+                && self.active_reports(partition).filter(|other| other.log.start > log.start).count() >= 2
+        };
         let rank = |report: &&&LogReport| {
             let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
-            (partition.end_without_uncommitted(&report.log), report.log.end_position(), Reverse(preference))
+            let tie_break = Reverse((has_missed_deletion(&report.log), preference));
+            (partition.end_without_uncommitted(&report.log), report.log.end_position(), tie_break)
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
         // The winner must contain the records of the best trusted replica (see `is_trusted`). Ending in a higher leader
