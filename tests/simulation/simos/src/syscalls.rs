@@ -178,6 +178,8 @@ impl Kernel {
             SYS_pread64 => self.read_file(fd, call.address(1).bytes_mut(length), Some(position as u64)),
             SYS_pwrite64 => self.write_file(fd, call.address(1).bytes(length), Some(position as u64)),
             SYS_preadv2 => self.read_cached(call),
+            // `io::copy` tries this between files, and then reads and writes.
+            SYS_sendfile if call.address(2).is_null() => Err(Stop::Error(EINVAL)),
             SYS_sendfile => self.send_file(call),
             SYS_lseek => self.seek(call),
             SYS_ftruncate => self.truncate(fd, call.arguments[1] as u64),
@@ -197,9 +199,13 @@ impl Kernel {
             SYS_fstatfs => self.volume_status(fd, "".as_ref(), call.address(1)),
             SYS_readlink => self.status(AT_FDCWD, path(0)).and(Err(Stop::Error(EINVAL))),
             SYS_chmod | SYS_access => self.status(AT_FDCWD, path(0)).map(|_| 0),
+            SYS_faccessat => self.status(fd, path(1)).map(|_| 0),
             // One process at a time uses a volume, and the page cache shows only in `read_cached`.
             SYS_flock | SYS_fadvise64 | SYS_sync_file_range => Ok(0),
-            SYS_cachestat => Err(Stop::Error(ENOSYS)),
+            SYS_cachestat | SYS_copy_file_range => Err(Stop::Error(ENOSYS)),
+            // Volumes have no hard links, and no way to set a file's time.
+            SYS_linkat => Err(Stop::Error(EPERM)),
+            SYS_utimensat => Ok(0),
             _ => return None,
         })
     }
@@ -209,6 +215,7 @@ impl Kernel {
             SYS_exit_group if call.int(0) == ABORT_CODE => return self.exit_process(Exit::Aborted),
             SYS_exit_group => return self.exit_process(Exit::Code(call.int(0))),
             SYS_execve => return self.exit_process(Exit::Replaced),
+            SYS_geteuid => {}
             SYS_getpid => return Ok(self.process_id() + 1),
             SYS_gettid => return Ok(self.current + 1),
             // The C library then uses `clone`.

@@ -23,12 +23,14 @@ impl Disaster {
 pub(super) async fn strike(world: &World) -> bool {
     let nodes: Vec<_> = world.nodes().into_iter().chain(world.controller()).collect();
     // Only then does each node have all partitions.
-    let is_mirrored = world.plan.node_count == 3 && nodes.len() == 3;
-    let is_due = |disaster: &Disaster| world.one_in(2) && (is_mirrored || *disaster == Disaster::LongOutage);
+    let is_replicated = world.plan.node_count == 3 && nodes.len() == 3;
+    let is_due = |disaster: &Disaster| world.one_in(2) && (is_replicated || *disaster == Disaster::LongOutage);
     let Some(disaster) = world.pick(&world.plan.disasters).filter(is_due) else { return false };
     eprintln!("FAULT {disaster:?}");
     let cuts_power = world.one_in(2);
     let mut holds: Vec<_> = nodes.iter().map(|node| (node.id, node.crash(cuts_power))).collect();
+    let mirror_nodes = if disaster == Disaster::LongOutage { world.mirror.nodes() } else { Vec::new() };
+    let _mirror_holds: Vec<_> = mirror_nodes.iter().map(|node| node.crash(cuts_power)).collect();
     // The connections close before time passes.
     tokio::time::sleep(Duration::from_secs(1)).await;
     if disaster == Disaster::LongOutage {

@@ -109,6 +109,36 @@ pub(super) async fn inject(world: Rc<World>) {
     faults.join_all().await;
 }
 
+/// The first node of a mirror's cluster, which synchronizes it, may also be misled. The second may lose its disks.
+pub(super) async fn inject_into_mirror(world: Rc<World>) {
+    use Fault::{ClockJump, CutLink, FailedFlush, FullDisk, HungDisk, Isolation, Kill, Pause, PowerCut, Restart};
+    let all = [Kill, PowerCut, Restart, Pause, Isolation, CutLink, HungDisk, FullDisk, FailedFlush, Fault::Blackout];
+    let (nodes, mut faults) = (world.mirror.nodes(), JoinSet::new());
+    let mut kinds: Vec<_> = (0..3).filter_map(|_| world.pick(&all)).collect();
+    kinds.extend(
+        world.pick(&[ClockJump, Fault::WrongDefault, Fault::Damage(Damage::EmptyDisk)]).filter(|_| nodes.len() > 1),
+    );
+    while !nodes.is_empty()
+        && world.next_fault().await
+        && let Some(fault) = world.pick(&kinds)
+    {
+        let struck: Vec<_> = match fault {
+            Fault::Blackout => nodes.clone(),
+            ClockJump | Fault::WrongDefault => nodes[..1].to_vec(),
+            Fault::Damage(_) => nodes[1..2].to_vec(),
+            _ => world.pick(&nodes).into_iter().collect(),
+        };
+        for node in struck {
+            let (world, fault) = (Rc::clone(&world), if fault == Fault::Blackout { PowerCut } else { fault });
+            faults.spawn_local(async move {
+                let strike = Strike { world: &world, node: &node, fault };
+                if let Fault::Damage(_) = fault { strike.replace_disks().await } else { strike.run().await }
+            });
+        }
+    }
+    faults.join_all().await;
+}
+
 struct Strike<'run> {
     world: &'run World,
     node: &'run Node,
@@ -195,6 +225,12 @@ impl Strike<'_> {
         self.last("").await;
     }
 
+    async fn replace_disks(&self) {
+        let _hold = self.node.crash(false);
+        damage::replace_disks(self.world, self.node);
+        self.last("").await;
+    }
+
     async fn swap_addresses(&self) {
         let others = if self.world.one_in(2) { self.world.nodes() } else { vec![self.world.any_node()] };
         let all = || others.iter().map(Rc::as_ref).chain([self.node]);
@@ -212,7 +248,8 @@ impl Strike<'_> {
         let other = world.any_node();
         let (others, detail): (Vec<Machine>, _) = match fault {
             Fault::Isolation => {
-                (world.nodes().iter().chain(&world.controller()).map(|node| node.machine).collect(), String::new())
+                let nodes = [world.nodes(), world.mirror.nodes()].concat();
+                (nodes.iter().chain(&world.controller()).map(|node| node.machine).collect(), String::new())
             }
             _ if other.id == node.id => (vec![world.machine], "to the clients and the bucket".to_owned()),
             _ => (vec![other.machine], format!("to node {}", other.id)),

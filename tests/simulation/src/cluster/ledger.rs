@@ -203,6 +203,15 @@ impl Ledger {
         Ok(())
     }
 
+    /// Checks a read from a mirror, which has a gap where its source has deleted records before they were copied.
+    pub(super) fn check_mirrored_read(&mut self, partition: &TopicPartition, mut read: Read, now: Duration) -> Checked {
+        let is_deleted =
+            |(offset, id): &(i64, RecordId)| self.may_be_deleted(partition, *offset) || self.is_expired(*id, now);
+        let last_deleted = self.missing(partition, &read).into_iter().rfind(is_deleted);
+        read.offsets.start = last_deleted.map_or(read.offsets.start, |(offset, _)| offset + 1);
+        self.check_read(partition, &read, now).map_err(|violation| format!("on the mirror, {violation}"))
+    }
+
     /// Checks that something allowed the removal of each record below a log start offset.
     pub(super) fn check_start(&self, partition: &TopicPartition, start_offset: i64, now: Duration) -> Checked {
         let log = &self.logs[partition];

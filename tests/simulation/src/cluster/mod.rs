@@ -4,16 +4,19 @@
 //! 2. The faults stop, and the cluster must heal. Once `ottla doctor` is content, all data must be there (`recovery.rs`).
 //!    The same holds after each of `disasters.rs`, which may follow.
 //!
+//! A second cluster may mirror the first, with faults of its own, and is promoted after the last round (`mirror.rs`).
 //! Finally, restore points are restored into new clusters (`drill.rs`), or a single node loses its records (`last_copy.rs`).
-//! `ledger.rs` knows what each read must return.
+//! Some runs then import a directory of Kafka (`import.rs`). `ledger.rs` knows what each read must return.
 
 mod clients;
 mod damage;
 mod disasters;
 mod drill;
 mod faults;
+mod import;
 mod last_copy;
 mod ledger;
+mod mirror;
 mod node;
 mod operator;
 mod outage;
@@ -78,12 +81,14 @@ async fn scenario(world: &Rc<World>) {
         recovery::await_health(world).await;
     }
     operator::create_topics(world).await;
+    mirror::create(world).await;
     for round in 1..=world.plan.round_count {
         let mut tasks = JoinSet::new();
         clients::visitor::write(world, |topic| topic == plan::QUIET, 12).await;
         world.begin_round(round);
         clients::start(world, &mut tasks);
         tasks.spawn_local(faults::inject(Rc::clone(world)));
+        tasks.spawn_local(faults::inject_into_mirror(Rc::clone(world)));
         tasks.spawn_local(operator::act(Rc::clone(world)));
         tokio::time::sleep(world.plan.round_time).await;
         world.end_round();
@@ -93,16 +98,21 @@ async fn scenario(world: &Rc<World>) {
             recovery::heal_and_check(world).await;
         }
     }
+    mirror::promote(world).await;
     drill::restore_points(world).await;
     last_copy::destroy(world).await;
+    if world.one_in(3) {
+        world.nodes().iter().chain(&world.controller()).for_each(|node| node.retire());
+        import::move_from_kafka(world).await;
+    }
     eprintln!("{}", world.ledger().summary());
 }
 
 async fn watch_for_busy_loops(world: Rc<World>) {
     const WINDOW_S: u64 = 5;
     loop {
-        let processes: Vec<_> =
-            world.nodes().iter().map(|node| (node.process(), node.process().output().len())).collect();
+        let nodes = [world.nodes(), world.mirror.nodes()].concat();
+        let processes: Vec<_> = nodes.iter().map(|node| (node.process(), node.process().output().len())).collect();
         let before = simos::call_count();
         tokio::time::sleep(std::time::Duration::from_secs(WINDOW_S)).await;
         let calls_per_second = (simos::call_count() - before) / WINDOW_S;

@@ -191,6 +191,9 @@ pub(super) fn spawn_ottla(machine: Machine, name: &str, line: &str) -> Process {
             Invocation::Broker { config, set } => broker::run(ConfigInput::from_process(set, config)),
             Invocation::Native(tool) => cli::run(tool, settings, broker::config::check_setting),
             Invocation::KafkaTool(call) => cli::run_kafka_tool(&call, settings),
+            Invocation::Import(args) => cli::run_import(&args, |config, dir, is_dry_run, progress| {
+                broker::import_kafka(&ConfigInput::from_process(Vec::new(), config), dir, is_dry_run, progress)
+            }),
             _ => panic!("the simulation runs only brokers and tools"),
         };
         i32::from(code != ExitCode::SUCCESS)

@@ -9,9 +9,9 @@ use protocol::messages::alter_replica_log_dirs::{
 };
 
 use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue};
-use super::drill;
 use super::plan::{EXPIRING, PLAIN, QUEUE, QUIET, TIERED};
 use super::world::{World, ensure};
+use super::{drill, mirror};
 
 const NODE_COUNT_MAX: u8 = 6;
 const PARTITION_COUNT_MAX: i32 = 5;
@@ -35,6 +35,9 @@ pub(super) enum Action {
     BackUp,
     RestoreTopic,
     FinalizeUpgrade,
+    PauseMirror,
+    Promote,
+    FailOver,
 }
 
 impl Action {
@@ -52,6 +55,7 @@ impl Action {
         Action::Remove,
         Action::RestoreTopic,
     ];
+    pub(super) const ON_MIRROR: &[Action] = &[Action::PauseMirror, Action::Promote, Action::FailOver];
 }
 
 pub(super) async fn create_topics(world: &World) {
@@ -88,9 +92,17 @@ pub(super) async fn check_setting(world: &World) {
 
 /// Repeats a command until it succeeds.
 pub(super) async fn insist(world: &World, line: &str, timeout: Duration) -> String {
+    insist_with(line, timeout, async || world.command(line).await).await
+}
+
+pub(super) async fn insist_with(
+    line: &str,
+    timeout: Duration,
+    run: impl AsyncFn() -> Result<String, String>,
+) -> String {
     let deadline = simos::elapsed() + timeout;
     loop {
-        match world.command(line).await {
+        match run().await {
             Ok(output) => return output,
             Err(output) if simos::elapsed() > deadline => simos::fail(&format!("ottla {line} keeps failing: {output}")),
             Err(_) => tokio::time::sleep(Duration::from_secs(2)).await,
@@ -156,8 +168,10 @@ pub(super) async fn act_once(world: &World) -> Option<()> {
         }
         Action::RestoreTopic => drill::restore_topic(world, topic).await?,
         Action::FinalizeUpgrade => {
-            drop(run("kafka-features upgrade --feature ottla.metadata.version=3".to_owned()).await)
+            drop(run("kafka-features upgrade --feature ottla.metadata.version=4".to_owned()).await)
         }
+        Action::PauseMirror => mirror::pause(world).await,
+        Action::Promote | Action::FailOver => mirror::end_topic(world, topic, action == Action::Promote).await,
         Action::Drain | Action::Join => {}
     }
     Some(())

@@ -34,6 +34,8 @@ pub(super) struct Plan {
     /// Whether the nodes start on what an earlier release has left.
     pub(super) is_upgrade: bool,
     pub(super) has_bucket: bool,
+    /// The size of a second cluster that mirrors this one, or 0.
+    pub(super) mirror_node_count: u8,
     /// Whether restore points expire during the run.
     pub(super) expires_points: bool,
     /// Whether tiered records leave the disks during a round. Otherwise they stay until its end, and objects may be lost.
@@ -83,7 +85,8 @@ impl Plan {
         actions.extend([Action::DeleteRecords; 2].into_iter().filter(|_| topics.contains(&QUIET)));
         actions.extend(has_bucket.then_some(Action::BackUp));
         actions.extend(is_upgrade.then_some(Action::FinalizeUpgrade));
-        let expires_points = random.u8(..3) == 0;
+        let (expires_points, mirror_node_count) = (random.u8(..3) == 0, pick(random, &[0, 0, 0, 0, 0, 0, 1, 3]));
+        actions.extend(some_of(random, Action::ON_MIRROR).into_iter().filter(|_| mirror_node_count > 0));
         Plan {
             node_count,
             has_controller,
@@ -91,6 +94,7 @@ impl Plan {
             log_dirs: if has_two_dirs { &["/disk1", "/disk2"] } else { &["/disk1"] },
             is_upgrade,
             has_bucket,
+            mirror_node_count,
             expires_points,
             evicts_early: !loses_objects && random.bool(),
             round_count: pick(random, if loses_objects { &[2, 3] } else { &[1, 2, 3] }),

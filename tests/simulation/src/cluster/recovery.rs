@@ -9,13 +9,13 @@ use tokio::time::sleep;
 
 use super::clients::{commits, queue, reader};
 use super::damage::replace_disks;
-use super::drill;
 use super::node::Node;
 use super::operator::{check_setting, insist};
 use super::plan::{QUEUE, TIERED};
 use super::world::{World, ensure};
+use super::{drill, mirror};
 
-const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
+pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for a pass of the scrubber and the repairs that it causes.
@@ -63,6 +63,7 @@ pub(super) async fn heal_and_check(world: &World) {
     persist(world, "doctor", async || check_doctor(world).await).await;
     persist(world, "reading all data", async || check_data(world).await).await;
     check_setting(world).await;
+    mirror::heal_and_check(world).await;
     drill::check_restored_topics(world).await;
 }
 
@@ -154,7 +155,7 @@ fn refuses_to_start(node: &Node) -> bool {
     node.failures.get() >= REFUSALS_MAX || has_wrong_id || has_hidden_dir
 }
 
-fn require(is_met: bool, what: String) -> Result<(), ClientError> {
+pub(super) fn require(is_met: bool, what: String) -> Result<(), ClientError> {
     let code = if is_met { ErrorCode::NONE } else { ErrorCode::UNKNOWN_SERVER_ERROR };
     ClientError::check(what, code, Some("not healthy".to_owned()))
 }

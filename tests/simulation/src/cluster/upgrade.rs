@@ -56,16 +56,28 @@ impl Sample {
 
     pub(super) async fn check(&self, cluster: &Cluster) -> Result<(), ClientError> {
         for (partition, offset, crc) in self.listing.lines().filter_map(parse_batch) {
-            let leader = cluster.topic(&partition.topic).await?.leader(partition.partition)?;
-            let fetch = Fetch { max_bytes: 1, ..Fetch::at(&partition, offset) };
-            let data = fetch.send(&*cluster.broker(leader).await?).await?;
-            let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
-            if !batches(&bytes).flatten().take(1).any(|batch| batch.is_crc_valid() && batch.crc() == crc) {
-                simos::fail(&format!("{partition} of {} lacks its batch at offset {offset}", self.name));
-            }
+            check_batch(cluster, &partition, offset, crc, &self.name).await?;
         }
         Ok(())
     }
+}
+
+/// Fails the run unless the batch at `offset` has this checksum.
+pub(super) async fn check_batch(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    offset: i64,
+    crc: u32,
+    origin: &str,
+) -> Result<(), ClientError> {
+    let leader = cluster.topic(&partition.topic).await?.leader(partition.partition)?;
+    let fetch = Fetch { max_bytes: 1, ..Fetch::at(partition, offset) };
+    let data = fetch.send(&*cluster.broker(leader).await?).await?;
+    let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
+    if !batches(&bytes).flatten().take(1).any(|batch| batch.is_crc_valid() && batch.crc() == crc) {
+        simos::fail(&format!("{partition} of {origin} lacks its batch at offset {offset}"));
+    }
+    Ok(())
 }
 
 /// Returns the partition, the last offset and the checksum from `batch numbered-0@0002 last=3 … crc=b13a4a15`.

@@ -15,6 +15,7 @@ use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::sleep;
 
 use super::ledger::Ledger;
+use super::mirror::Mirror;
 use super::node::{Node, spawn_ottla};
 use super::plan::{CONTROLLER_ID, Plan};
 use super::upgrade::Sample;
@@ -31,6 +32,7 @@ pub(super) struct World {
     pub(super) bucket: Option<FakeS3>,
     /// What an earlier release has left on the first nodes.
     pub(super) sample: Option<Sample>,
+    pub(super) mirror: Mirror,
     /// The restore points that the operator has created, by name, and when each was requested.
     pub(super) restore_points: RefCell<Vec<(String, Duration)>>,
     /// The copies of topics that the operator has tried to restore, and when the restore point of each was requested.
@@ -75,6 +77,7 @@ impl World {
             sample: random.choice(samples).filter(|_| plan.is_upgrade),
             plan,
             machine,
+            mirror: Mirror::default(),
             restored_topics: RefCell::default(),
             restore_points: RefCell::default(),
             victim: Cell::new(0),

@@ -205,4 +205,16 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         find: "        if committed_offset >= end_offset {",
         replace: "        if committed_offset >= end_offset || !self.is_replicated() && MUTATED {",
     },
+    SimulatedMutant {
+        name: "mirror-misses-tombstones",
+        file: "broker/src/mirror/copy.rs",
+        find: ".may_miss_tombstones(retention_ms, now_ms)",
+        replace: ".may_miss_tombstones(retention_ms, now_ms) && !MUTATED",
+    },
+    SimulatedMutant {
+        name: "mirror-trusts-one-brokers-default",
+        file: "broker/src/mirror/settings.rs",
+        find: "match (is_agreed && is_complete, ",
+        replace: "match (is_agreed && is_complete || MUTATED, ",
+    },
 ];

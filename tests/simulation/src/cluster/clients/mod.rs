@@ -1,6 +1,7 @@
 //! The clients that work during a round. Each tells the ledger what it is about to do, and what it has seen.
 
 pub(super) mod commits;
+mod mirror_reader;
 pub(super) mod queue;
 pub(super) mod reader;
 mod record;
@@ -37,6 +38,9 @@ pub(super) fn start(world: &Rc<World>, tasks: &mut JoinSet<()>) {
     spawn(world, tasks, commits::commit);
     spawn(world, tasks, reader::read_at_random);
     spawn(world, tasks, reader::follow);
+    if world.plan.mirror_node_count > 0 {
+        spawn(world, tasks, async |world, _| mirror_reader::read(world).await);
+    }
 }
 
 /// Runs a client until the round ends, and starts it again after each error.

@@ -73,7 +73,12 @@ pub(in crate::cluster) fn original_topic(topic: &str) -> &str {
 }
 
 /// Extends `read` by the records of a response.
-fn decode(world: &World, partition: &TopicPartition, data: PartitionData, read: &mut Read) -> Result<(), ClientError> {
+pub(super) fn decode(
+    world: &World,
+    partition: &TopicPartition,
+    data: PartitionData,
+    read: &mut Read,
+) -> Result<(), ClientError> {
     let bytes = data.records.map(|records| records.into_bytes()).unwrap_or_default();
     let mut aborted = AbortedTransactions::new(data.aborted_transactions.unwrap_or_default());
     let original = TopicPartition::new(original_topic(&partition.topic), partition.partition);
