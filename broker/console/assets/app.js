@@ -5,6 +5,7 @@ import { showBackup } from "./backup.js";
 import { showBroker, showBrokers } from "./brokers.js";
 import { el } from "./dom.js";
 import { showHealth } from "./health.js";
+import { showMirrors } from "./mirrors.js";
 import { showOverview } from "./overview.js";
 import { showTopic } from "./topic.js";
 import { showTopics } from "./topics.js";
@@ -27,6 +28,7 @@ const pages = {
   transactions: [showTransactions],
   storage: [showStorage],
   backup: [showBackup],
+  mirrors: [showMirrors],
   schemas: [showSchemas, showSubject],
   security: [showSecurity, showSecurity],
   connectors: [showConnectors],
@@ -46,7 +48,7 @@ async function identify() {
   me ??= await get("me");
   const [home] = document.querySelectorAll("header nav a");
   home.textContent = me.can.describe_cluster ? "Health" : "Overview";
-  for (const page of ["brokers", "storage", "backup"]) document.querySelector(`header a[href="#/${page}"]`)?.toggleAttribute("hidden", !me.can.describe_cluster);
+  for (const page of ["brokers", "storage", "backup", "mirrors"]) document.querySelector(`header a[href="#/${page}"]`)?.toggleAttribute("hidden", !me.can.describe_cluster);
   document.querySelector("header .principal")?.replaceChildren(el("span", null, me.anonymous ? "" : me.principal));
 }
 

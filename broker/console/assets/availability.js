@@ -31,10 +31,11 @@ export function partialGroupsNotice({ complete, unreachable_brokers: brokers = [
 /**
  * Lag is null if a partition or coordinator is unavailable. `lag_at_least` is then the part that is known.
  * @param {{lag?: number | null, lag_at_least?: number}} entry
+ * @param {string} [cause] why the lag is unknown
  */
-export function lagText({ lag, lag_at_least: known }) {
+export function lagText({ lag, lag_at_least: known }, cause = "A partition or group coordinator is unavailable") {
   if (lag !== null) return lag === undefined ? "…" : count(lag);
-  return el("span", { class: "warn", title: "A partition or group coordinator is unavailable" }, known ? `≥ ${count(known)}` : "unknown");
+  return el("span", { class: "warn", title: cause }, known ? `≥ ${count(known)}` : "unknown");
 }
 
 /**

@@ -1,4 +1,4 @@
-// Shell commands that print the records of the current view.
+// Shell commands to copy, such as those that print the records of the current view.
 
 import { get } from "./api.js";
 import { copyButton } from "./clipboard.js";
@@ -115,20 +115,37 @@ export function commandButton(topic, isOne, currentView) {
     return el("div", null,
       el("p", { class: "quiet" }, isLive ? "Prints new records until you press Ctrl-C." : "Prints the records in the current view, then exits.",
         !access.isPlaintext && [" See ", el("a", { href: "#/clients/properties" }, "Client setup"), " for the contents of client.properties."]),
-      toolCommands(access, topic, isOne, view).map(([name, all], index) => {
-        const script = all.map((words) => words.map(shellQuote).join(" ")).join("\n");
-        const text = el("pre", null, script);
-        return el("details", { open: index === 0 }, el("summary", null, name), text, el("div", { class: "actions" }, copyButton("Copy", () => script, text)));
-      }));
+      toolCommands(access, topic, isOne, view).map(([name, all], index) =>
+        commandDetails(name, all.map((words) => words.map(shellQuote).join(" ")).join("\n"), index === 0)));
   }));
 }
 
 /**
+ * A collapsible script with a copy button.
+ * @param {string} title
+ * @param {string} script
+ * @param {boolean} [open]
+ */
+export function commandDetails(title, script, open = false) {
+  const text = el("pre", null, script);
+  return el("details", { open }, el("summary", null, title), text, el("div", { class: "actions" }, copyButton("Copy", () => script, text)));
+}
+
+/**
+ * An `ottla` command line for this cluster.
+ * @param {Access} access
+ * @param {string[]} words
+ */
+export const ottlaCommand = ({ broker, isPlaintext }, words) =>
+  ["ottla", ...words, "-b", broker, ...(isPlaintext ? [] : ["--command-config", "client.properties"])].map(shellQuote).join(" ");
+
+/**
  * The address and settings that the Client setup page shows.
+ * @param {AbortSignal} [signal]
  * @returns {Promise<Access>}
  */
-async function fetchAccess() {
-  const { listener, listeners, snippets } = await get("snippets");
+export async function fetchAccess(signal) {
+  const { listener, listeners, snippets } = await get("snippets", signal);
   const { address, protocol } = listeners.find((/** @type {any} */ one) => one.name === listener);
   /** @type {string} */
   const kcat = snippets.find((/** @type {any} */ one) => one.name === "kcat")?.text ?? "";

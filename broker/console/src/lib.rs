@@ -58,6 +58,7 @@ pub const ASSETS: &[Asset] = &[
     script("console/clipboard.js", asset!("clipboard.js")),
     script("console/findings.js", asset!("findings.js")),
     script("console/backup.js", asset!("backup.js")),
+    script("console/mirrors.js", asset!("mirrors.js")),
     script("console/storage.js", asset!("storage.js")),
     script("console/transactions.js", asset!("transactions.js")),
     script("console/replay.js", asset!("replay.js")),
