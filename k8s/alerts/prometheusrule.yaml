@@ -192,3 +192,34 @@ spec:
             severity: warning
           annotations:
             summary: 'The broker reports a problem with its backup or bucket. Run ottla doctor for the cause and the remedy.'
+    # Leaders move between brokers, so these rules combine the brokers' series.
+    - name: kafka-mirror
+      rules:
+        - alert: OttlaMirrorLagging
+          expr: 'max without (instance, pod) (ottla_mirror_lag_seconds) > 300 unless max without (instance, pod) (ottla_mirror_paused) == 1'
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: 'A mirror is more than five minutes behind its source, so a failover could lose that much. Run ottla mirror describe for the topics and the cause.'
+        - alert: OttlaMirrorStopped
+          expr: 'max without (instance, pod) (ottla_mirror_stopped_partitions) > 0'
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: 'A mirror has stopped copying partitions and needs an operator. Run ottla mirror describe for the cause and the remedy.'
+        - alert: OttlaMirrorProblem
+          expr: 'max without (instance, pod) (ottla_mirror_problems) > 0'
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: 'A mirror cannot copy some topics, settings or group offsets. Run ottla mirror describe for the cause and the remedy.'
+        - alert: OttlaMirrorPaused
+          expr: 'max without (instance, pod) (ottla_mirror_paused) == 1'
+          for: 1h
+          labels:
+            severity: warning
+          annotations:
+            summary: 'A mirror has been paused for an hour; a restored cluster starts with its mirrors paused. Run ottla mirror describe, then resume or promote it.'

@@ -98,3 +98,4 @@ provisioning:
   nodeSelector: { kubernetes.io/arch: amd64 }
   tolerations: [{ key: dedicated, operator: Equal, value: kafka, effect: NoSchedule }]
   resources: { requests: { cpu: 10m }, limits: { memory: 48Mi } }
+mirrors: [{ name: old, from: "kafka.old:9092" }]

@@ -36,6 +36,8 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     let _activity = generate_activity(&broker).await;
     crate::share_groups::run(&broker, "topic create jobs --partitions 1").unwrap();
     crate::share_groups::run(&broker, "group reset queue --share --topic jobs --to earliest").unwrap();
+    let source = BrokerProcess::start(&[]);
+    crate::share_groups::run(&broker, &format!("mirror create old --from {}", source.address)).unwrap();
     let exposed = exposed(&scrape(&broker));
     let rules = read_alerts_file("rules.yaml");
     let wanted: BTreeSet<String> =

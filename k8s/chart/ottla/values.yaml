@@ -364,6 +364,23 @@ reconciler:
     requests: { cpu: 10m, memory: 16Mi }
     limits: { memory: 32Mi }
 
+# -- Mirrors -----------------------------------------------------------------------------------------------------------
+# Other Kafka clusters to copy, with the same offsets. The provisioning Job creates or updates these mirrors after each
+# installation and upgrade, even if provisioning.enabled is false; with ACLs, its user needs Alter on the cluster. It never
+# resumes, promotes or deletes a mirror. Remove an entry before you delete its mirror, or the next upgrade creates it again.
+mirrors: []
+#  - name: old
+#    # The source's bootstrap servers.
+#    from: kafka-0.example.org:9093,kafka-1.example.org:9093
+#    # Regular expressions that must match a whole name. By default, all topics and all groups' offsets are copied.
+#    topics: orders|pay.*
+#    exclude: .*-tmp
+#    groups: .*
+#    # For TLS or SASL, a Secret with the client properties file <name>.properties and the certificates that it names. The
+#    # file must set security.protocol, and bootstrap.servers to the value of from. All mirrors' Secrets are mounted in one
+#    # directory, so their keys must differ.
+#    existingSecret: old-kafka
+
 # -- Kafka Connect -----------------------------------------------------------------------------------------------------
 # Kafka Connect workers, with their REST API at <name>-connect:8083. The console lists their connectors.
 kafkaConnect:
@@ -401,7 +418,8 @@ networkPolicy:
   enabled: true
   # If false, only pods with the label <name>-client=true can reach the client and Schema Registry ports.
   allowExternal: true
-  # If false, egress is limited to DNS, the other brokers and the bucket.
+  # If false, egress is limited to DNS, the other brokers, the bucket and the ports in each mirror's from. If a source's
+  # brokers listen on other ports, add those to extraEgress.
   allowExternalEgress: true
   # Egress rules for the bucket. They replace the default, which opens port 443 and the endpoint's port to every address.
   bucketEgress: []

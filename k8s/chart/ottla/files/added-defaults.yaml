@@ -21,6 +21,7 @@ kafkaConnect:
     limits: { memory: 1Gi }
 rack: { enabled: false, topologyKey: topology.kubernetes.io/zone, createRole: true }
 test: { podLabels: {}, podAnnotations: {} }
+mirrors: []
 reconciler:
   enabled: false
   cluster: ""

@@ -180,6 +180,7 @@ provisioning:
   nodeSelector: map
   tolerations: list
   resources: map
+mirrors: list
 reconciler:
   enabled: flag
   cluster: string

@@ -52,7 +52,7 @@ command:
 args:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) .Values.bucket.encryptionSecret (include "ottla.hasRack" .) }}
+{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) .Values.bucket.encryptionSecret (include "ottla.hasRack" .) (include "ottla.mirrorSecrets" .) }}
 env:
   {{- if include "ottla.hasControllerPort" . }}
   {{- include "ottla.memberEnv" . | nindent 2 }}
@@ -76,6 +76,10 @@ env:
   {{- end }}
   {{- if include "ottla.hasRack" . }}
   - { name: KAFKA_CFG_BROKER_RACK_FILE, value: /etc/ottla-rack/name }
+  {{- end }}
+  {{- if include "ottla.mirrorSecrets" . }}
+  {{- /* A variable, so that it also applies with existingConfigmap. */}}
+  - { name: OTTLA_MIRROR_CONFIG_DIR, value: /etc/ottla-mirrors }
   {{- end }}
   {{- with .Values.extraEnvVars }}
   {{- toYaml . | nindent 2 }}
@@ -138,6 +142,9 @@ volumeMounts:
   {{- end }}
   {{- if include "ottla.hasRack" . }}
   - { name: rack, mountPath: /etc/ottla-rack, readOnly: true }
+  {{- end }}
+  {{- if include "ottla.mirrorSecrets" . }}
+  - { name: mirrors, mountPath: /etc/ottla-mirrors, readOnly: true }
   {{- end }}
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}

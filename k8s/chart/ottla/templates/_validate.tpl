@@ -135,7 +135,7 @@ on
     {{- $problems = concat $problems (include (printf "ottla.problems.%s" $part) $pool | fromJsonArray) -}}
   {{- end -}}
 {{- end -}}
-{{- range $part := list "extraListeners" "security" "provisioning" "reconciler" "connect" -}}
+{{- range $part := list "extraListeners" "security" "provisioning" "mirrors" "reconciler" "connect" -}}
   {{- $problems = concat $problems (include (printf "ottla.problems.%s" $part) $context.root | fromJsonArray) -}}
 {{- end -}}
 {{- if and (not $values.layout.poolBrokers) (include "ottla.isEnabled" (dict "value" $values.broker "allowed" list)) -}}

@@ -61,6 +61,9 @@ spec:
     {{- with include "ottla.bucketEgress" . }}
     {{- . | nindent 4 }}
     {{- end }}
+    {{- with include "ottla.mirrorEgress" . }}
+    {{- . | nindent 4 }}
+    {{- end }}
     {{- end }}
     {{- if and .Values.kafkaConnect.enabled (not .Values.networkPolicy.allowExternalEgress) }}
     - to:

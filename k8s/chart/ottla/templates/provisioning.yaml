@@ -1,10 +1,11 @@
 {{- include "ottla.prepare" . -}}
-{{- if .Values.provisioning.enabled -}}
+{{- if or .Values.provisioning.enabled .Values.mirrors -}}
 {{- $name := include "ottla.fullname" . -}}
 {{- $provisioning := .Values.provisioning -}}
-{{- $topics := include "ottla.topics" . -}}
+{{- $topics := ternary (include "ottla.topics" .) "" (not (empty $provisioning.enabled)) -}}
 {{- $bootstrap := printf "%s:%d" $name (int .Values.service.ports.client) -}}
 {{- $podMetadata := include "ottla.meshlessMetadata" (dict "root" . "labels" (dict "app.kubernetes.io/component" "provisioning") "values" $provisioning) -}}
+{{- if $topics -}}
 apiVersion: v1
 kind: ConfigMap
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning" $name) "component" "provisioning") }}
@@ -13,6 +14,7 @@ data:
     {{- $topics | nindent 4 }}
 ---
 # Creates or updates provisioning.topics on each installation and upgrade. Other topics are not changed.
+{{ end -}}
 apiVersion: batch/v1
 kind: Job
 {{- if $provisioning.useHelmHooks }}
@@ -20,7 +22,7 @@ kind: Job
   "annotations" (dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) }}
 {{- else }}
 {{- /* Jobs are immutable, so the name includes a hash of what changes most often. */}}
-{{- $hash := list $topics .Values.layout.brokers (include "ottla.image" .) (include "ottla.clientSetup" .) $podMetadata | toJson | sha256sum }}
+{{- $hash := concat (list $topics .Values.layout.brokers (include "ottla.image" .) (include "ottla.clientSetup" .) $podMetadata) .Values.mirrors | toJson | sha256sum }}
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning-%s" $name (trunc 8 $hash)) "component" "provisioning") }}
 {{- end }}
 spec:
@@ -66,7 +68,18 @@ spec:
               {{- . | nindent 14 }}
               {{- end }}
               ottla cub kafka-ready -b {{ $bootstrap }} {{ int .Values.layout.brokers }} 300
+              {{- if .Values.mirrors }}
+              {{- /* Mirrors come first, because they do not copy a topic that already exists here. */}}
+              {{- include "ottla.mirrorScript" . | nindent 14 }}
+              {{- end }}
+              {{- if $topics }}
               exec ottla topic apply -f /topics/topics.yaml
+              {{- end }}
+          {{- if .Values.mirrors }}
+            - sh
+          args:
+            {{- include "ottla.mirrorArgs" . | nindent 12 }}
+          {{- end }}
           resources:
             {{- include "ottla.resources" (dict "resources" $provisioning.resources "defaultLimit" "64Mi") | nindent 12 }}
           {{- if .Values.containerSecurityContext.enabled }}
@@ -74,7 +87,9 @@ spec:
             {{- include "ottla.securityContext" (dict "root" . "context" .Values.containerSecurityContext) | nindent 12 }}
           {{- end }}
           volumeMounts:
+            {{- if $topics }}
             - { name: topics, mountPath: /topics, readOnly: true }
+            {{- end }}
             {{- if include "ottla.clientSetup" . }}
             - { name: tmp, mountPath: /tmp }
             {{- end }}
@@ -82,8 +97,10 @@ spec:
             {{- . | nindent 12 }}
             {{- end }}
       volumes:
+        {{- if $topics }}
         - name: topics
           configMap: { name: {{ $name }}-provisioning }
+        {{- end }}
         {{- if include "ottla.clientSetup" . }}
         - { name: tmp, emptyDir: {} }
         {{- end }}

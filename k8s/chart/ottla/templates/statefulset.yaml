@@ -85,6 +85,12 @@ spec:
         - name: backup-keys
           secret: { secretName: {{ quote . }} }
         {{- end }}
+        {{- with include "ottla.mirrorSecrets" . }}
+        - name: mirrors
+          projected:
+            sources:
+              {{- . | nindent 14 }}
+        {{- end }}
         {{- if not .Values.persistence.enabled }}
         - name: data
           emptyDir: {}

@@ -1,0 +1,881 @@
+---
+# Source: ottla/templates/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - ports:
+        - port: tcp-client
+        - port: registry
+    # Brokers only: without node authentication, any host that reaches this port can join the cluster.
+    - ports:
+        - port: tcp-controller
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: kafka
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
+    # Health checks and metrics. The console requires authentication or kubectl port-forward.
+    - ports:
+        - port: http
+  egress:
+    - ports:
+        - { port: 53, protocol: UDP }
+        - { port: 53, protocol: TCP }
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: kafka
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
+    # The mirrors' sources.
+    - ports:
+        - { port: 9093, protocol: TCP }
+        - { port: 9094, protocol: TCP }
+---
+# Source: ottla/templates/pdb.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/serviceaccount.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+automountServiceAccountToken: false
+---
+# Source: ottla/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+data:
+  server.properties: |
+    listeners=CONTROLLER://:9093
+    listener.security.protocol.map=CLIENT:PLAINTEXT,EXTERNAL:PLAINTEXT,LOCAL:PLAINTEXT,CONTROLLER:PLAINTEXT
+    controller.listener.names=CONTROLLER
+    log.dirs=/var/lib/kafka/data
+    ottla.http.listener=:8080
+---
+# Source: ottla/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kafka-broker
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+data:
+  server.properties: |
+    listeners=CLIENT://:9092,LOCAL://127.0.0.1:19092,CONTROLLER://:9093
+    listener.security.protocol.map=CLIENT:PLAINTEXT,EXTERNAL:PLAINTEXT,LOCAL:PLAINTEXT,CONTROLLER:PLAINTEXT
+    controller.listener.names=CONTROLLER
+    log.dirs=/var/lib/kafka/data
+    ottla.http.listener=:8080
+    ottla.registry.listener=:8081
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: bootstrap
+spec:
+  type: ClusterIP
+  ports:
+    - name: tcp-client
+      port: 9092
+      targetPort: tcp-client
+      appProtocol: tcp
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+    ottla/pool: broker
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-kafka-bootstrap
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: bootstrap
+spec:
+  type: ClusterIP
+  ports:
+    - name: tcp-client
+      port: 9092
+      targetPort: tcp-client
+      appProtocol: tcp
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+    ottla/pool: broker
+---
+# Source: ottla/templates/services.yaml
+# Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-headless
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  type: ClusterIP
+  clusterIP: None
+  publishNotReadyAddresses: true
+  ports:
+    - name: tcp-client
+      port: 9092
+      targetPort: tcp-client
+      appProtocol: tcp
+    - name: tcp-controller
+      port: 9093
+      targetPort: tcp-controller
+      appProtocol: tcp
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-metrics
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: metrics
+spec:
+  type: ClusterIP
+  ports:
+    - name: http
+      port: 8080
+      targetPort: http
+      appProtocol: http
+    # The ports of kafka_exporter and jmx_exporter, for monitors written for other charts.
+    - name: metrics
+      port: 9308
+      targetPort: http
+      appProtocol: http
+    - name: tcp-prometheus
+      port: 9404
+      targetPort: http
+      appProtocol: http
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: kafka-schema-registry
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: schema-registry
+spec:
+  type: ClusterIP
+  ports:
+    - name: http
+      port: 8081
+      targetPort: registry
+      appProtocol: http
+  selector:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/component: broker
+    ottla/pool: broker
+---
+# Source: ottla/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kafka
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  replicas: 1
+  serviceName: kafka-headless
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: broker
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
+        ottla/pool: controller
+      annotations:
+        checksum/config: db1ec6f8f3b8c4f9af5b45c27e4a8e5969b865b04690f4ab0209474457ddd89f
+    spec:
+      serviceAccountName: kafka
+      automountServiceAccountToken: false
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 630
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: broker
+                  app.kubernetes.io/instance: kafka
+                  app.kubernetes.io/name: kafka
+                  ottla/pool: controller
+              topologyKey: kubernetes.io/hostname
+            weight: 1
+      securityContext:
+        fsGroup: 1001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: kafka
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          command:
+            - ottla
+            - broker
+            - --config
+            - /etc/ottla/server.properties
+          env:
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: 1@kafka-0.kafka-headless.kafka.svc.cluster.local:9093
+            - name: KAFKA_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE
+              value: "true"
+            - name: OTTLA_REJOIN_AFTER_REMOVAL
+              value: "true"
+            - name: KAFKA_PROCESS_ROLES
+              value: controller
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+          ports:
+            - { name: tcp-controller, containerPort: 9093 }
+            - { name: http, containerPort: 8080 }
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            failureThreshold: 6
+            initialDelaySeconds: 5
+            periodSeconds: 10
+            successThreshold: 1
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            failureThreshold: 3
+            initialDelaySeconds: 0
+            periodSeconds: 2
+            successThreshold: 1
+            timeoutSeconds: 3
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                - /bin/sh
+                - -c
+                - |-
+                  get() { timeout 5 wget -q -Y off -O /dev/null "http://127.0.0.1:8080/$1" 2>&1 && echo ' 200'; }
+                  deadline=$(( $(date +%s) + 600 ))
+                  calm=0 unnamed=0
+                  while [ "$(date +%s)" -lt "$deadline" ] && [ $unnamed -lt 10 ] && ! get readyz | grep -q -e ' 503' -e refused; do
+                    if get restartz | grep -q -e ' 200' -e ' 404'; then calm=$(( calm + 1 )); else calm=0; fi
+                    if [ $calm -gt 0 ]; then break; fi
+                    if timeout 2 nslookup -type=a "$POD_NAME.kafka-headless.kafka.svc.cluster.local" 2>&1 | grep -q NXDOMAIN; then unnamed=$(( unnamed + 1 )); else unnamed=0; fi
+                    sleep 1
+                  done
+                  sleep 3
+          resources:
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 100m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kafka/data }
+            - { name: config, mountPath: /etc/ottla, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: config
+          configMap:
+            name: kafka
+        # Scratch space for shells and tools run with kubectl exec.
+        - name: tmp
+          emptyDir:
+            sizeLimit: 16Mi
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        labels:
+          app.kubernetes.io/component: broker
+          app.kubernetes.io/instance: kafka
+          app.kubernetes.io/name: kafka
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: 8Gi
+---
+# Source: ottla/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kafka-broker
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: broker
+spec:
+  replicas: 1
+  serviceName: kafka-headless
+  podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: broker
+      ottla/pool: broker
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: broker
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
+        ottla/pool: broker
+      annotations:
+        checksum/config: 9614c9fdc30a37156409eac43bf2731e0ea7abbaf14f526d3eaf75a4ce401588
+    spec:
+      serviceAccountName: kafka
+      automountServiceAccountToken: false
+      # Otherwise a Service named kafka injects variables such as KAFKA_PORT=tcp://... into the environment.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 630
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: broker
+                  app.kubernetes.io/instance: kafka
+                  app.kubernetes.io/name: kafka
+                  ottla/pool: broker
+              topologyKey: kubernetes.io/hostname
+            weight: 1
+      securityContext:
+        fsGroup: 1001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: kafka
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              ordinal=${POD_NAME##*-}
+              export KAFKA_NODE_ID=$(( ordinal + 100 ))
+              KAFKA_ADVERTISED_LISTENERS=$KAFKA_ADVERTISED_LISTENERS,LOCAL://localhost:$(( ordinal + 19092 ))
+              exec "$@"
+            - sh
+            - ottla
+            - broker
+            - --config
+            - /etc/ottla/server.properties
+          env:
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: 1@kafka-0.kafka-headless.kafka.svc.cluster.local:9093
+            - name: KAFKA_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE
+              value: "true"
+            - name: OTTLA_REJOIN_AFTER_REMOVAL
+              value: "true"
+            - name: KAFKA_PROCESS_ROLES
+              value: broker
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: KAFKA_ADVERTISED_LISTENERS
+              value: CLIENT://$(POD_NAME).kafka-headless.kafka.svc.cluster.local:9092
+            - { name: OTTLA_MIRROR_CONFIG_DIR, value: /etc/ottla-mirrors }
+          ports:
+            - { name: tcp-client, containerPort: 9092 }
+            - { name: tcp-controller, containerPort: 9093 }
+            - { name: http, containerPort: 8080 }
+            - { name: registry, containerPort: 8081 }
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            failureThreshold: 6
+            initialDelaySeconds: 5
+            periodSeconds: 10
+            successThreshold: 1
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            failureThreshold: 3
+            initialDelaySeconds: 0
+            periodSeconds: 2
+            successThreshold: 1
+            timeoutSeconds: 3
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                - /bin/sh
+                - -c
+                - |-
+                  get() { timeout 5 wget -q -Y off -O /dev/null "http://127.0.0.1:8080/$1" 2>&1 && echo ' 200'; }
+                  deadline=$(( $(date +%s) + 600 ))
+                  calm=0 unnamed=0
+                  while [ "$(date +%s)" -lt "$deadline" ] && [ $unnamed -lt 10 ] && ! get readyz | grep -q -e ' 503' -e refused; do
+                    if get restartz | grep -q -e ' 200' -e ' 404'; then calm=$(( calm + 1 )); else calm=0; fi
+                    if [ $calm -gt 10 ]; then exit 0; fi
+                    if timeout 2 nslookup -type=a "$POD_NAME.kafka-headless.kafka.svc.cluster.local" 2>&1 | grep -q NXDOMAIN; then unnamed=$(( unnamed + 1 )); else unnamed=0; fi
+                    sleep 1
+                  done
+                  sleep 3
+          resources:
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 100m
+              memory: 64Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kafka/data }
+            - { name: config, mountPath: /etc/ottla, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+            - { name: mirrors, mountPath: /etc/ottla-mirrors, readOnly: true }
+      volumes:
+        - name: config
+          configMap:
+            name: kafka-broker
+        # Scratch space for shells and tools run with kubectl exec.
+        - name: tmp
+          emptyDir:
+            sizeLimit: 16Mi
+        - name: mirrors
+          projected:
+            sources:
+              - secret:
+                  name: sources
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+        labels:
+          app.kubernetes.io/component: broker
+          app.kubernetes.io/instance: kafka
+          app.kubernetes.io/name: kafka
+          ottla/pool: broker
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: 8Gi
+---
+# Source: ottla/templates/scale-down.yaml
+# Lets the Job reach DNS and the brokers in a namespace that denies egress by default.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kafka-scale-down
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: scale-down
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-weight: "-1"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: scale-down
+  policyTypes: [Egress]
+  egress:
+    - ports:
+        - { port: 53, protocol: UDP }
+        - { port: 53, protocol: TCP }
+        # OpenShift's DNS pods.
+        - { port: 5353, protocol: UDP }
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: kafka
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
+---
+# Source: ottla/templates/tests/doctor.yaml
+# helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: kafka-test
+  namespace: kafka
+  labels:
+    app.kubernetes.io/component: test
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: ottla-0.1.0
+    kafka-client: "true"
+    sidecar.istio.io/inject: "false"
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation
+    linkerd.io/inject: disabled
+spec:
+  restartPolicy: Never
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  securityContext:
+    runAsGroup: 0
+    runAsNonRoot: true
+    runAsUser: 1001
+    seccompProfile:
+      type: RuntimeDefault
+  containers:
+    - name: test
+      image: "ottla:0.1.0"
+      imagePullPolicy: IfNotPresent
+      env:
+        - name: OTTLA_BOOTSTRAP_SERVER
+          value: kafka:9092
+      # ottla doctor checks each step from the bootstrap address to producing and consuming a record. The wait comes
+      # first because a NetworkPolicy can take a moment to admit a new pod.
+      command:
+        - /bin/sh
+        - -ec
+        - |
+          ottla cub kafka-ready -b "$OTTLA_BOOTSTRAP_SERVER" 1 20 >/dev/null 2>&1 || true
+          exec ottla doctor
+      resources:
+        requests: { cpu: 50m, memory: 32Mi }
+        limits: { memory: 64Mi }
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
+        readOnlyRootFilesystem: true
+---
+# Source: ottla/templates/provisioning.yaml
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: kafka-provisioning
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: provisioning
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 5
+  activeDeadlineSeconds: 900
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: provisioning
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
+        kafka-client: "true"
+        sidecar.istio.io/inject: "false"
+      annotations:
+        linkerd.io/inject: disabled
+    spec:
+      restartPolicy: OnFailure
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: provisioning
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          env:
+            - name: OTTLA_BOOTSTRAP_SERVER
+              value: kafka:9092
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              ottla cub kafka-ready -b kafka:9092 1 300
+              while [ $# -gt 0 ]; do
+                # During an upgrade, a broker has a new Secret only after its restart.
+                until ottla mirror create "$1" "$2" "$3" "$4" "$5" --update; do sleep 10; done
+                shift 5
+              done
+            - sh
+          args:
+            - old
+            - --exclude=.*\.tmp
+            - --from=a.example.org:9093, SASL_SSL://b.example.org:9094
+            - --groups=billing
+            - --topics=orders|pay.*
+            - cloud
+            - --exclude=
+            - --from=[2001:db8::1]:9093
+            - --groups=.*
+            - --topics=.*
+          resources:
+            limits:
+              memory: 64Mi
+            requests:
+              cpu: 50m
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+      volumes:
+---
+# Source: ottla/templates/scale-down.yaml
+# Drains the pods that the upgrade would delete. Argo CD also runs it before the first sync, so it must start without any of
+# the release's other objects.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: kafka-scale-down
+  namespace: kafka
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    app.kubernetes.io/component: scale-down
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: scale-down
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
+        kafka-client: "true"
+        sidecar.istio.io/inject: "false"
+      annotations:
+        linkerd.io/inject: disabled
+    spec:
+      restartPolicy: Never
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: scale-down
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          env:
+            - name: OTTLA_BOOTSTRAP_SERVER
+              value: kafka-broker-0.kafka-headless.kafka.svc.cluster.local:9092,kafka:9092
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              resolves() {
+                for attempt in 1 2 3 4 5; do
+                  case $(nslookup "$1" 2>&1) in
+                    *Name:*) return 0 ;;
+                    *NXDOMAIN* | *"No answer"*) return 1 ;;
+                  esac
+                  sleep 2
+                done
+                echo "cannot tell whether $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
+                exit 1
+              }
+              # find_surplus STATEFULSET COUNT FIRST_ID
+              find_surplus() {
+                for ordinal in $(echo "$members" | sed -n "s/.*\"host\": *\"$1-\([0-9]*\)[.]kafka-headless[.].*/\1/p"); do
+                  if [ "$ordinal" -ge "$2" ]; then ids="$ids $(( ordinal + $3 ))"; fi
+                done
+                ordinal=$2
+                while resolves "$1-$ordinal.kafka-headless.kafka.svc.cluster.local"; do
+                  ids="$ids $(( ordinal + $3 ))"
+                  ordinal=$(( ordinal + 1 ))
+                done
+              }
+              members=$(timeout 20 ottla cluster describe -o json) || true
+              ids=
+              find_surplus kafka 1 1
+              find_surplus kafka-broker 1 100
+              if [ -z "$ids" ]; then echo "no pods to drain"; exit 0; fi
+              ids=$(printf '%s\n' $ids | sort -nu | paste -sd, -)
+              if ottla cluster remove "$ids" --if-present --lower-replication-factor; then exit 0; fi
+              # The pods stay, so they must not leave the cluster later.
+              ottla cluster remove "$ids" --if-present --cancel || true
+              echo "cannot remove the nodes $ids, so no pod is deleted; correct the cause above and upgrade again" >&2
+              exit 1
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            requests: { cpu: 50m, memory: 32Mi }
+            limits: { memory: 128Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
