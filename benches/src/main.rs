@@ -16,6 +16,7 @@ mod flame;
 mod load_builders;
 mod machine;
 mod metrics;
+mod mirror;
 mod number_format;
 mod performance_targets;
 mod regression_gate;
@@ -100,6 +101,8 @@ enum Command {
         #[arg(long, default_value = "target/benches")]
         out: PathBuf,
     },
+    /// Compare Ottla's mirror with MirrorMaker 2 (about 5 minutes)
+    Mirror(mirror::Options),
     /// List the workloads; * marks the core set
     List,
     /// Run the baseline server until it is killed
@@ -170,6 +173,12 @@ fn run(command: Command) -> BenchResult<()> {
             })
         }
         Command::Gate { broker, out } => runtime()?.block_on(regression_gate::gate(broker, &out)),
+        Command::Mirror(options) => runtime()?.block_on(async {
+            tokio::select! {
+                compared = mirror::compare(&options) => compared,
+                _ = tokio::signal::ctrl_c() => Err("interrupted".into()),
+            }
+        }),
     }
 }
 

@@ -173,9 +173,7 @@ impl PerfTarget {
             AtLeast(min) => (format!("≥ {}", format_number(min)), spread.median >= min),
             AtMost(max) => (format!("≤ {}", format_number(max)), spread.median <= max),
         };
-        let measured =
-            format!("{} ({}–{})", format_number(spread.median), format_number(spread.min), format_number(spread.max));
-        Some(Verdict { workload: self.workload, metric, target, measured, is_met })
+        Some(Verdict { workload: self.workload, metric, target, measured: spread.to_string(), is_met })
     }
 }
 

@@ -1,6 +1,10 @@
 //! Summary statistics over rounds.
 
+use std::fmt;
+
 use serde::Serialize;
+
+use crate::number_format::format_number;
 
 /// Median, minimum and maximum. All are 0 for empty input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
@@ -18,6 +22,12 @@ impl Spread {
         let half = values.len() / 2;
         let median = if values.len() % 2 == 1 { values[half] } else { (values[half - 1] + values[half]) / 2.0 };
         Spread { median, min: *min, max: *max }
+    }
+}
+
+impl fmt::Display for Spread {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({}–{})", format_number(self.median), format_number(self.min), format_number(self.max))
     }
 }
 

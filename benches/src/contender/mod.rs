@@ -5,6 +5,7 @@ mod certificates;
 mod cgroup;
 mod cluster;
 mod kafka;
+mod mirror_maker;
 mod nisshi;
 mod ottla;
 mod signals;
@@ -23,8 +24,10 @@ pub(crate) use baseline::start_sink;
 pub(crate) use certificates::Certificates;
 pub(crate) use cgroup::Cgroup;
 pub(crate) use cluster::BrokerCluster;
+pub(crate) use mirror_maker::start as start_mirror_maker;
 pub(crate) use nisshi::prepare as prepare_nisshi;
 pub(crate) use ottla::start_with as start_ottla_with;
+pub(crate) use signals::signal;
 
 /// The broker IDs of a three-broker cluster.
 pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];

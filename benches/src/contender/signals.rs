@@ -9,7 +9,7 @@ use crate::usage::is_running;
 /// How often to check whether a signalled process has exited.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-pub(super) fn signal(pid: u32, signal: Signal) -> Result<(), String> {
+pub(crate) fn signal(pid: u32, signal: Signal) -> Result<(), String> {
     let pid = i32::try_from(pid).ok().and_then(Pid::from_raw).ok_or("invalid process ID")?;
     kill_process(pid, signal).map_err(|error| format!("process {}: {error}", pid.as_raw_nonzero()))
 }

@@ -7,7 +7,6 @@ use crate::contender::Contender;
 use crate::metrics::ResultTable;
 use crate::number_format::format_number;
 use crate::performance_targets;
-use crate::statistics::Spread;
 
 /// Ratio columns: title, numerator and denominator.
 const RATIOS: [(&str, Contender, Contender); 9] = [
@@ -121,15 +120,17 @@ fn write_section(text: &mut String, table: &ResultTable, workload: &str) {
     for metric in metrics {
         let mut cells = Vec::new();
         for contender in &contenders {
-            cells.push(table.spread(workload, metric, *contender).map_or_else(|| "-".to_owned(), cell));
+            cells.push(
+                table.spread(workload, metric, *contender).map_or_else(|| "-".to_owned(), |spread| spread.to_string()),
+            );
         }
         for (_, numerator, denominator) in &ratios {
-            cells.push(table.ratio(workload, metric, *numerator, *denominator).map_or_else(|| "-".to_owned(), cell));
+            cells.push(
+                table
+                    .ratio(workload, metric, *numerator, *denominator)
+                    .map_or_else(|| "-".to_owned(), |spread| spread.to_string()),
+            );
         }
         let _ = writeln!(text, "| {} | {} |", metric.title(), cells.join(" | "));
     }
-}
-
-fn cell(spread: Spread) -> String {
-    format!("{} ({}–{})", format_number(spread.median), format_number(spread.min), format_number(spread.max))
 }
