@@ -1,7 +1,6 @@
 //! MirrorMaker, configured as described in `docs/migration.md`.
 
 use std::fs;
-use std::path::Path;
 use std::process::{Child, Stdio};
 
 use tempfile::TempDir;
@@ -45,10 +44,7 @@ impl Drop for MirrorMaker {
 
 /// The documented properties, with the test's addresses and topics, both directions enabled and shorter intervals.
 fn properties(kafka: &str, ottla: &str) -> String {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/migration.md")).unwrap();
-    let (_, block) = page.split_once("```properties\n").unwrap();
-    let (block, _) = block.split_once("```").unwrap();
-    let mut text = block.to_owned();
+    let mut text = include_str!("../../docs/mirror-maker.properties").to_owned();
     let back = "ottla->kafka.enabled = true\nottla->kafka.topics = o-.*\nottla->kafka.groups = .*";
     for (from, to) in [
         ("kafka:9092", kafka),
@@ -57,7 +53,7 @@ fn properties(kafka: &str, ottla: &str) -> String {
         ("ottla->kafka.enabled = false", back),
         ("seconds = 5", "seconds = 1"),
     ] {
-        assert!(text.contains(from), "docs/migration.md no longer contains {from}");
+        assert!(text.contains(from), "docs/mirror-maker.properties no longer contains {from}");
         text = text.replace(from, to);
     }
     text
