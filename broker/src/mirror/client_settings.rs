@@ -41,6 +41,13 @@ fn parse(bytes: &[u8], dir: &Path, source: &str) -> Result<Arc<ClientSecurity>, 
     let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
     let (providers, mut settings) = (Providers::new(&unresolved, &environment)?, BTreeMap::<String, String>::new());
     for (key, value) in unresolved {
+        // An error about this value would show the secret.
+        if key != "sasl.jaas.config"
+            && !key.contains("password")
+            && ["password=", "secret="].iter().any(|text| value.contains(text))
+        {
+            return Err(format!("{key} has another setting on its line; put each on its own"));
+        }
         let resolved = providers.resolve(value).map_err(|problem| format!("{key} {problem}"))?;
         let value = resolved.as_ref().map_or(value, |resolved| &resolved.value);
         // librdkafka keeps the whitespace in a password.
@@ -80,6 +87,8 @@ mod tests {
             assert!(refusal.contains("set bootstrap.servers=") && !refusal.contains("hunter2"), "{refusal}");
         }
         assert!(read_with("bootstrap.servers=a:1\nsecurity.protocl=SSL", "a:1").unwrap_err().contains("is not set"));
+        let joined = read_with(&named.replace("PLAIN\n", "PLAIN sasl.password=hunter2\n"), "a:1,b:1").unwrap_err();
+        assert!(!joined.to_lowercase().contains("hunter2"), "{joined}");
         assert!(read(Some(dir.path()), "other", "a:1").unwrap().sasl.is_none());
         assert!(read(Some(&dir.path().join("unmounted")), "old", "a:1").is_err());
     }

@@ -5,7 +5,7 @@
 
 use protocol::records::{Batch, RecordSet};
 
-/// What one batch of the source says about the last batch of the copy.
+/// What one batch of the source says about the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
     Same,
@@ -14,7 +14,7 @@ pub(super) enum Evidence {
     Different,
 }
 
-/// Compares the copy's last batch with the source's first that does not end before it. Either side may have been compacted,
+/// Compares two batches that were read at the same offset. Either side may have been compacted,
 /// which removes records and may change a checksum, but never a batch's offsets or producer.
 pub(super) fn compare<'a>(
     local: &Batch<'a>,
@@ -23,7 +23,8 @@ pub(super) fn compare<'a>(
 ) -> Evidence {
     // An empty batch without a producer may only hold the place of deleted records.
     let is_placeholder = |batch: &Batch<'_>| batch.record_count() == 0 && !batch.has_producer_id();
-    if source.base_offset() > local.last_offset() || is_placeholder(local) || is_placeholder(source) {
+    let is_apart = source.base_offset() > local.last_offset() || local.base_offset() > source.last_offset();
+    if is_apart || is_placeholder(local) || is_placeholder(source) {
         return Evidence::Unknown;
     }
     let identity = |batch: &Batch<'_>| {

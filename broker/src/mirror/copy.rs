@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::continuity::{Evidence, compare, has_gaps};
+use super::findings::{KEPT, stop_reason};
 use super::source::{Obstacle, SourceLeader};
 use super::{LedPartition, Mirrors};
 use crate::error::{AppendRejection, append_failure};
@@ -21,7 +22,8 @@ use crate::partition::{DurabilityResult, abort_markers};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
-const KEPT: &str = "the copy is kept: fail over to use it, or delete the topic here to copy it again";
+/// How many of the source's batches before the copy's end are compared.
+const COMPARED_BATCHES_MAX: usize = 16;
 
 /// The state of copying one partition.
 pub(super) struct PartitionCopy {
@@ -39,7 +41,7 @@ pub(super) struct PartitionCopy {
 struct Position {
     /// The end of the local log.
     end_offset: i64,
-    /// One less to read the last batch again, or more if the source has deleted what lies between.
+    /// Less to read the last batches again, or more if the source has deleted what lies between.
     fetch_offset: i64,
     is_verified: bool,
 }
@@ -106,15 +108,9 @@ impl PartitionCopy {
     }
 
     fn diverge(&self, evidence: String) -> Obstacle {
-        let mut progress = lock(&self.led.progress);
-        lasting(describe_divergence(progress.divergence.get_or_insert(evidence)))
-    }
-
-    /// The evidence of an earlier divergence. Only an equal batch lets copying continue after one.
-    fn known_divergence(&self, mirrors: &Mirrors) -> Option<String> {
-        let (image, (topic_id, index)) = (mirrors.cluster.image(), self.led.partition.key());
-        let recorded = || image.mirrored_topic(topic_id)?.divergences.get(&index).cloned();
-        lock(&self.led.progress).divergence.clone().or_else(recorded)
+        let findings = &mut lock(&self.led.progress).findings;
+        findings.divergence.get_or_insert(evidence);
+        lasting(stop_reason(findings).unwrap_or_default())
     }
 
     /// Notes that the source has answered without any change for this partition.
@@ -129,24 +125,21 @@ impl PartitionCopy {
         let Position { end_offset, fetch_offset, is_verified } = *self.position();
         let received = parse(fetched, fetch_offset)?;
         lock(&self.led.progress).source_end = Some(fetched.high_watermark);
-        if !is_verified && !self.verify(mirrors, received.first(), fetched.high_watermark)? {
+        let (copied, new) = received.split_at(received.partition_point(|batch| batch.last_offset() < end_offset));
+        if !is_verified && !self.verify(mirrors, fetched, &received[..received.len().min(copied.len() + 1)])? {
             return Ok(());
         }
-        let new = &received[received.partition_point(|batch| batch.last_offset() < end_offset)..];
         let (partition, now_ms) = (Arc::clone(&self.led.partition), mirrors.now_ms());
-        let config = partition.log().config();
         // Nothing depends on the records that the source has deleted.
         let is_empty = end_offset <= partition.log_start_offset().max(fetched.log_start);
-        let retention_ms = i64::try_from(config.delete_retention_ms).unwrap_or(i64::MAX);
-        if config.compact
-            && !is_empty
-            && has_gaps(new, end_offset)
-            && lock(&self.led.progress).may_miss_tombstones(retention_ms, now_ms)
         {
-            return Err(lasting(format!(
-                "the source has compacted records that the mirror had not read within delete.retention.ms, so deleted keys \
-                 and aborted records could return; {KEPT}"
-            )));
+            let mut progress = lock(&self.led.progress);
+            if !is_empty && has_gaps(new, end_offset) && progress.may_miss_tombstones(&partition, now_ms) {
+                progress.findings.has_missed_tombstones = true;
+            }
+            if progress.findings.has_missed_tombstones {
+                return Err(lasting(stop_reason(&progress.findings).unwrap_or_default()));
+            }
         }
         if fetch_offset > end_offset {
             match new.first() {
@@ -164,14 +157,16 @@ impl PartitionCopy {
         (self.position, self.failures) =
             (Some(Position { end_offset, fetch_offset: end_offset, is_verified: true }), 0);
         let mut progress = lock(&self.led.progress);
-        progress.source_start = fetched.log_start;
+        (progress.source_start, progress.source_epoch) =
+            (fetched.log_start, Some(self.leader.epoch).filter(|epoch| *epoch >= 0));
         progress.advance(&partition, is_empty, end_offset, now_ms);
         Ok(())
     }
 
-    /// Checks that the source's log continues the copy. Returns false if this answer cannot tell yet.
-    fn verify(&mut self, mirrors: &Mirrors, first: Option<&Batch<'_>>, high_watermark: i64) -> Result<bool, Obstacle> {
-        let Position { end_offset, fetch_offset, .. } = *self.position();
+    /// Checks that the source's log continues the copy, by its batches up to the first new one. Returns false if this answer
+    /// cannot tell yet.
+    fn verify(&mut self, mirrors: &Mirrors, fetched: &Fetched, received: &[Batch<'_>]) -> Result<bool, Obstacle> {
+        let (Position { end_offset, fetch_offset, .. }, high_watermark) = (*self.position(), fetched.high_watermark);
         if high_watermark < end_offset {
             // The high watermark of a new leader lags for a moment.
             let message = format!("the source ends at offset {high_watermark}, before the copy's end at {end_offset}");
@@ -180,28 +175,68 @@ impl PartitionCopy {
                 is_lasting: self.failures >= 6,
             });
         }
-        let evidence = match first {
-            _ if fetch_offset >= end_offset => Evidence::Unknown,
-            None => return Ok(false),
-            Some(first) if !first.is_crc_valid() => {
-                return Err(corrupt(first.base_offset(), "its checksum does not match"));
+        let copied = &received[..received.partition_point(|batch| batch.base_offset() < end_offset)];
+        let common_start = self.led.partition.log().log_start_offset().max(fetched.log_start);
+        if fetch_offset < end_offset && received.is_empty() {
+            return Ok(false);
+        }
+        if copied.is_empty() && (common_start + 1..end_offset).contains(&fetch_offset) {
+            // Compaction has removed the last batches at the source, but an earlier one can still differ.
+            self.position().fetch_offset = common_start.max(end_offset - (end_offset - fetch_offset).saturating_mul(4));
+            return Ok(false);
+        }
+        let mut is_same = false;
+        for batch in copied.iter().rev().take(COMPARED_BATCHES_MAX) {
+            match self.compare(mirrors, batch, fetch_offset.max(batch.base_offset()))? {
+                Evidence::Different => {
+                    let offset = batch.last_offset().min(end_offset - 1);
+                    return Err(self.diverge(format!("it has other records at offset {offset}")));
+                }
+                // Two histories have their early batches in common.
+                evidence => is_same |= evidence == Evidence::Same && batch.next_offset() == end_offset,
             }
-            Some(first) => {
-                let read = self.led.partition.read_log(|log| log.read(fetch_offset, 1, end_offset, true));
-                let read = read.map_err(|error| {
-                    self.led.partition.on_read_error(fetch_offset, &error);
-                    passing(format!("cannot read the copy: {error}"))
-                })?;
-                let (bytes, memory) = (read.records.into_bytes(), mirrors.cluster.memory());
-                let compared =
-                    Batch::parse(&bytes).map(|last| compare(&last, first, &|batch| memory.decompress(batch).ok()));
-                compared.unwrap_or(Evidence::Unknown)
-            }
+        }
+        // Only an equal last batch lets copying continue after a divergence.
+        let known = lock(&self.led.progress).findings.divergence.clone().filter(|_| !is_same);
+        known.map_or(Ok(()), |known| Err(self.diverge(known)))?;
+        self.keep_vanished_records(mirrors, fetched.log_start).map(|()| true)
+    }
+
+    fn compare(&mut self, mirrors: &Mirrors, batch: &Batch<'_>, offset: i64) -> Result<Evidence, Obstacle> {
+        if !batch.is_crc_valid() {
+            return Err(corrupt(batch.base_offset(), "its checksum does not match"));
+        }
+        let (end_offset, partition) = (self.position().end_offset, &self.led.partition);
+        let read = partition.read_log(|log| log.read(offset, 1, end_offset, true)).map_err(|error| {
+            partition.on_read_error(offset, &error);
+            passing(format!("cannot read the copy: {error}"))
+        })?;
+        let (bytes, memory) = (read.records.into_bytes(), mirrors.cluster.memory());
+        let compared = Batch::parse(&bytes).map(|own| compare(&own, batch, &|batch| memory.decompress(batch).ok()));
+        Ok(compared.unwrap_or(Evidence::Unknown))
+    }
+
+    /// A source that has lost a whole log looks as if it had deleted the records, but it has a new leader epoch. The copy then
+    /// keeps them, and continues only once that is recorded.
+    fn keep_vanished_records(&mut self, mirrors: &Mirrors, source_start: i64) -> Result<(), Obstacle> {
+        let (end_offset, partition) = (self.position().end_offset, &self.led.partition);
+        let mut progress = lock(&self.led.progress);
+        let is_kept = match partition.follows_source_start() {
+            true => progress.source_epoch != Some(self.leader.epoch) && progress.source_start < end_offset,
+            false => end_offset < source_start,
         };
-        match (evidence, self.known_divergence(mirrors)) {
-            (Evidence::Same, _) | (Evidence::Unknown, None) => Ok(true),
-            (_, Some(known)) => Err(self.diverge(known)),
-            (Evidence::Different, None) => Err(self.diverge(format!("it has other records at offset {fetch_offset}"))),
+        if !is_kept || !(partition.log_start_offset() + 1..=source_start).contains(&end_offset) {
+            return Ok(());
+        }
+        if progress.findings.vanished.is_none_or(|(copy_end, _)| copy_end != end_offset) {
+            progress.findings.vanished = Some((end_offset, source_start));
+            warn!(%partition, source_start, "the mirror's source has none of the copied records any more; the copy keeps them");
+        }
+        let (image, (topic_id, index)) = (mirrors.cluster.image(), partition.key());
+        let recorded = image.mirrored_topic(topic_id).and_then(|mirrored| mirrored.findings.get(&index)?.vanished);
+        match recorded == progress.findings.vanished {
+            true => Ok(()),
+            false => Err(passing("the source's log start offset is being recorded")),
         }
     }
 
@@ -248,10 +283,6 @@ impl Drop for PartitionCopy {
     fn drop(&mut self) {
         lock(&self.led.progress).is_verified = false;
     }
-}
-
-pub(super) fn describe_divergence(evidence: &str) -> String {
-    format!("the source has lost records that were copied: {evidence}; {KEPT}")
 }
 
 /// Returns the leading whole batches that are in order.

@@ -6,12 +6,12 @@ use std::time::Duration;
 use client::mirror::Problem;
 use client::{ClientError, Connection, fetch_committed_from};
 use futures_util::future::join_all;
-use protocol::ErrorCode;
 use protocol::messages::ListGroupsRequest;
 use protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
 use protocol::messages::list_groups::ListedGroup;
+use protocol::{ErrorCode, Uuid};
 use state::cluster::{Image, PartitionId};
 
 use super::Mirrors;
@@ -29,8 +29,10 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The groups that have offsets for mirrored topics.
 #[derive(Clone, Default)]
 pub(super) struct GroupReport {
-    /// Sorted, each with a checksum of its offsets at the source.
-    pub(super) copied: Vec<(String, u32)>,
+    /// Sorted.
+    pub(super) copied: Vec<String>,
+    /// Of each group's offsets at the source, for each topic.
+    pub(super) checksums: HashMap<(String, Uuid), u32>,
     /// Those in which local consumers have taken over.
     pub(super) local: Vec<String>,
     /// For each partition with an offset, the end to which that was lowered, or `None` if it was left out.
@@ -133,9 +135,9 @@ impl Pass<'_> {
     }
 
     /// Keeps the offsets of the partitions that are being copied, each lowered to the copy's end: a consumer beyond that would
-    /// reset its position. Also returns their checksum.
-    fn select(&mut self, offsets: Vec<SourceOffset>) -> (Vec<MirroredOffset>, u32) {
-        let (mut selected, mut checksum) = (Vec::new(), 0);
+    /// reset its position.
+    fn select(&mut self, group: &str, offsets: Vec<SourceOffset>) -> Vec<MirroredOffset> {
+        let mut selected = Vec::new();
         for (name, partition, offset, metadata) in offsets {
             let Some(topic_id) = self.image.topic(&name).map(|topic| topic.id) else { continue };
             let mirrored =
@@ -146,19 +148,20 @@ impl Pass<'_> {
             let leader = leader.filter(|_| self.view.topic(&name, mirrored.source_id).is_ok());
             let end_offset = leader.and_then(|leader| leader.status.end_offset);
             self.report.limits.insert((topic_id, partition), end_offset);
-            checksum = crc32c::crc32c_append(checksum, format!("{name} {partition} {offset}").as_bytes());
+            let checksum = self.report.checksums.entry((group.to_owned(), topic_id)).or_default();
+            *checksum = crc32c::crc32c_append(*checksum, format!("{partition} {offset},").as_bytes());
             let partition = PartitionId { topic_id, partition };
             selected.extend(end_offset.map(|end| MirroredOffset { partition, offset: offset.min(end), metadata }));
         }
-        (selected, checksum)
+        selected
     }
 
     async fn commit(&mut self, groups: &[ListedGroup], offsets: Vec<Result<Vec<SourceOffset>, ClientError>>) {
         let mut by_broker: Vec<(i32, Vec<_>, Vec<_>)> = Vec::new();
         for (listed, offsets) in groups.iter().zip(offsets) {
             let group = &listed.group_id;
-            let (offsets, checksum) = match offsets {
-                Ok(offsets) => self.select(offsets),
+            let offsets = match offsets {
+                Ok(offsets) => self.select(group, offsets),
                 Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => continue,
                 Err(error) => {
                     self.fail(group, error.code().map_or_else(|| error.to_string(), describe_code));
@@ -181,13 +184,13 @@ impl Pass<'_> {
                 is_share_group: is_share_group(listed),
                 offsets,
             });
-            by_broker[position].2.push((group.clone(), checksum));
+            by_broker[position].2.push(group.clone());
         }
         for (broker_id, offsets, names) in by_broker {
             let result = self.mirrors.ask(broker_id, Step::Commit(offsets), COMMIT_TIMEOUT).await;
-            for (index, (group, checksum)) in names.into_iter().enumerate() {
+            for (index, group) in names.into_iter().enumerate() {
                 match result.as_ref().map(|result| result.groups.get(index)) {
-                    Ok(Some(GroupOutcome::Copied)) => self.report.copied.push((group, checksum)),
+                    Ok(Some(GroupOutcome::Copied)) => self.report.copied.push(group),
                     Ok(Some(GroupOutcome::Local)) => self.report.local.push(group),
                     Ok(Some(GroupOutcome::Failed(reason))) => {
                         self.fail(&group, format!("its offsets cannot be committed here: {reason}"))

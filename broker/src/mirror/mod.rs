@@ -11,6 +11,7 @@ mod continuity;
 mod copy;
 mod fetch_session;
 mod fetcher;
+mod findings;
 mod group_commits;
 mod groups;
 mod progress;
@@ -128,6 +129,7 @@ impl Mirrors {
                 };
                 let new = || Arc::new(Mutex::new(Progress::new(&partition, mirrored.added_ms, self.now_ms())));
                 let progress = Arc::clone(lock(&runtime.progress).entry(partition.key()).or_insert_with(new));
+                lock(&progress).adopt(mirrored.findings.get(&index), state.leader_epoch);
                 led.push(LedPartition {
                     partition,
                     leader_epoch: state.leader_epoch,

@@ -1,7 +1,9 @@
 //! What a partition's leader knows about its source.
 
+use state::cluster::SourceFindings;
 use tracing::{info, warn};
 
+use super::findings::stop_reason;
 use super::source::Obstacle;
 use crate::clock::wall_ms;
 use crate::partition::Partition;
@@ -18,9 +20,13 @@ pub(super) struct Progress {
     pub(super) is_verified: bool,
     /// The source's log start offset when that was last known.
     pub(super) source_start: i64,
+    /// The source's leader epoch then, if it has one.
+    pub(super) source_epoch: Option<i32>,
     pub(super) source_end: Option<i64>,
-    /// The evidence that the source has had other records than the copy, until it has the same again.
-    pub(super) divergence: Option<String>,
+    /// These are ahead of the metadata until they are recorded.
+    pub(super) findings: SourceFindings,
+    /// The local leader epoch in which the recorded findings were adopted.
+    leader_epoch: i32,
     pub(super) obstacle: Option<Obstacle>,
     /// When the copy last had everything that the source had, or nothing at all.
     caught_up_ms: i64,
@@ -28,6 +34,8 @@ pub(super) struct Progress {
     answered_ms: i64,
     /// The longest time between two answers since `caught_up_ms`.
     longest_silence_ms: i64,
+    /// The shortest `delete.retention.ms` since then, if the topic has been compacted.
+    tombstone_retention_ms: Option<i64>,
 }
 
 impl Progress {
@@ -35,14 +43,42 @@ impl Progress {
     pub(super) fn new(partition: &Partition, added_ms: i64, now_ms: i64) -> Progress {
         let known_ms = partition.log().last_write_ms().unwrap_or(0).max(added_ms);
         let caught_up_ms = now_ms.saturating_sub(wall_ms().saturating_sub(known_ms).max(0));
-        Progress { caught_up_ms, answered_ms: caught_up_ms, ..Progress::default() }
+        let mut progress = Progress { caught_up_ms, answered_ms: caught_up_ms, ..Progress::default() };
+        progress.note_settings(partition);
+        progress
+    }
+
+    /// Adds what other leaders have recorded, once in each leader epoch.
+    pub(super) fn adopt(&mut self, recorded: Option<&SourceFindings>, leader_epoch: i32) {
+        let is_new_epoch = std::mem::replace(&mut self.leader_epoch, leader_epoch) != leader_epoch;
+        let Some(recorded) = recorded.filter(|_| is_new_epoch) else { return };
+        self.findings = SourceFindings {
+            divergence: self.findings.divergence.take().or_else(|| recorded.divergence.clone()),
+            has_missed_tombstones: self.findings.has_missed_tombstones || recorded.has_missed_tombstones,
+            vanished: self.findings.vanished.max(recorded.vanished),
+        };
+    }
+
+    fn note_settings(&mut self, partition: &Partition) {
+        let config = partition.log().config();
+        let current = config.compact.then(|| i64::try_from(config.delete_retention_ms).unwrap_or(i64::MAX));
+        self.tombstone_retention_ms = self.tombstone_retention_ms.into_iter().chain(current).min();
     }
 
     /// Whether the source may have had the time to remove a tombstone or a transaction marker that the copy needs. It keeps
-    /// each for `retention_ms` after it has removed the records before it.
-    pub(super) fn may_miss_tombstones(&self, retention_ms: i64, now_ms: i64) -> bool {
-        self.longest_silence_ms.max(now_ms - self.answered_ms) > retention_ms.max(SILENCE_MS)
-            || now_ms - self.caught_up_ms > retention_ms.max(CATCH_UP_MS)
+    /// each for `delete.retention.ms` after it has removed the records before it.
+    pub(super) fn may_miss_tombstones(&mut self, partition: &Partition, now_ms: i64) -> bool {
+        self.note_settings(partition);
+        self.tombstone_retention_ms.is_some_and(|retention_ms| {
+            self.longest_silence_ms.max(now_ms - self.answered_ms) > retention_ms.max(SILENCE_MS)
+                || now_ms - self.caught_up_ms > retention_ms.max(CATCH_UP_MS)
+        })
+    }
+
+    /// The offset below which the copy may delete its records because the source has.
+    pub(super) fn deleted_below(&self) -> i64 {
+        let is_doubtful = self.findings.vanished.is_some_and(|(_, source_start)| self.source_start <= source_start);
+        if is_doubtful { 0 } else { self.source_start }
     }
 
     /// Notes an answer that continues the copy, which `was_empty` before it and now ends at `end_offset`.
@@ -50,12 +86,13 @@ impl Progress {
         if self.obstacle.take().is_some_and(|obstacle| obstacle.is_lasting) {
             info!(%partition, "the mirror is copying the partition again");
         }
-        (self.is_verified, self.divergence) = (true, None);
+        (self.is_verified, self.findings.divergence) = (true, None);
         self.longest_silence_ms = self.longest_silence_ms.max(now_ms - self.answered_ms);
         (self.answered_ms, self.is_caught_up) = (now_ms, self.source_end.is_some_and(|end| end_offset >= end));
         if self.is_caught_up || was_empty {
-            (self.caught_up_ms, self.longest_silence_ms) = (now_ms, 0);
+            (self.caught_up_ms, self.longest_silence_ms, self.tombstone_retention_ms) = (now_ms, 0, None);
         }
+        self.note_settings(partition);
     }
 
     pub(super) fn block(&mut self, partition: &Partition, obstacle: Obstacle) {
@@ -67,6 +104,12 @@ impl Progress {
         if obstacle.is_lasting || !self.obstacle.as_ref().is_some_and(|old| old.is_lasting) {
             self.obstacle = Some(obstacle);
         }
+    }
+
+    /// Why copying needs an operator, if it does.
+    pub(super) fn stop_reason(&self) -> Option<String> {
+        let lasting = self.obstacle.as_ref().filter(|obstacle| obstacle.is_lasting);
+        stop_reason(&self.findings).or_else(|| lasting.map(|obstacle| obstacle.message.clone()))
     }
 
     /// Whether the source is answering with records that continue the copy.

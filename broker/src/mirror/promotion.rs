@@ -1,11 +1,12 @@
 //! Decides that copying ends. One command records that, so a crash before it changes nothing, and after it the leaders finish.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::mirror::Problem;
-use protocol::ErrorCode;
-use state::cluster::{ApiError, Image, MirrorChange, Topic};
+use protocol::{ErrorCode, Uuid};
+use state::cluster::{ApiError, Image, MirrorChange, SCHEMAS_TOPIC, Topic};
 use tokio::time::sleep;
 
 use super::actions::refusal;
@@ -87,15 +88,18 @@ impl Mirrors {
             let topic = image.topic_by_id(key.0).map_or("", |topic| &topic.name);
             reasons.extend(reason.map(|reason| format!("{topic}-{}: {reason}", key.1)));
         }
-        // The checksums cover all topics, and those that are not being promoted may still be consumed.
-        let moving = after
-            .groups
-            .copied
-            .iter()
-            .filter(|group| pattern.is_none() && before.groups.copied.binary_search(group).is_err());
-        reasons.extend(
-            moving.map(|(group, _)| format!("group {group}: it is still committing at the source; stop its consumers")),
-        );
+        let is_moving = |(key, checksum): &(&(String, Uuid), &u32)| {
+            topics.iter().any(|topic| topic.id == key.1) && before.groups.checksums.get(*key) != Some(*checksum)
+        };
+        let moving: BTreeSet<_> =
+            after.groups.checksums.iter().filter(is_moving).map(|((group, _), _)| group).collect();
+        let committing = |group| format!("group {group}: it is still committing at the source; stop its consumers");
+        reasons.extend(moving.into_iter().map(committing));
+        if image.topics_of_mirror(name).is_empty() {
+            return Err(refusal(format!(
+                "Mirror '{name}' has no topics. Check its pattern and its permissions at the source."
+            )));
+        }
         if !reasons.is_empty() {
             return Err(not_ready(reasons));
         }
@@ -118,7 +122,9 @@ impl Mirrors {
         let view = source.newest_view().await.map_err(|problem| not_ready(vec![problem]))?;
         let mut problems = self.copy_metadata(runtime, source, &view, true).await;
         let (image, compiled) = (self.cluster.image(), pattern.map(compile).transpose()?);
-        let is_selected = |topic: &String| compiled.as_ref().is_none_or(|pattern| pattern.matches(topic));
+        // Any topic's records may refer to the schemas.
+        let is_selected =
+            |topic: &String| topic == SCHEMAS_TOPIC || compiled.as_ref().is_none_or(|pattern| pattern.matches(topic));
         problems.retain(|problem| problem.topic.as_ref().is_none_or(is_selected));
         if !problems.is_empty() {
             return Err(not_ready(problems.iter().map(Problem::to_string).collect()));
@@ -131,11 +137,13 @@ impl Mirrors {
 
 /// Why a partition whose source ends at `source_end` cannot be promoted yet.
 fn incompleteness(leader: Option<&LeaderStatus>, source_end: i64) -> Option<String> {
-    let Some(LeaderStatus { status, safe_end_offset, .. }) = leader else {
+    let Some(LeaderStatus { status, safe_end_offset, shortfall, .. }) = leader else {
         return Some("its leader here is unavailable".to_owned());
     };
     if !status.is_copying {
         Some(status.problem.clone().unwrap_or_else(|| "it is not being copied yet".to_owned()))
+    } else if shortfall.is_some() {
+        shortfall.clone()
     } else if *safe_end_offset != source_end {
         Some(format!("the copy ends at offset {safe_end_offset}, and the source at {source_end}"))
     } else {

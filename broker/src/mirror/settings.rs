@@ -1,7 +1,7 @@
 //! Reads the settings of the source's topics.
 //!
 //! A topic inherits the defaults of whichever broker is asked. One broker with a wrong default must not make the copy compact or
-//! delete its records, so an inherited value changes nothing here until the other brokers have confirmed it.
+//! delete its records, so an inherited value changes nothing here until the other brokers have been asked.
 
 use std::collections::BTreeMap;
 
@@ -50,17 +50,13 @@ impl Mirrors {
             // A new topic cannot wait for a broker that may never return.
             let is_complete = image.topic(name).is_none() || replicas.all(|id| answers.iter().any(|one| one.0 == id));
             for key in unconfirmed_keys {
-                let is_agreed = answers.iter().all(|(_, other)| other.settings.get(&key) == settings.get(&key));
-                match (is_agreed && is_complete, ESSENTIAL_MIRRORED_KEYS.contains(&key.as_str())) {
-                    (true, _) => {}
-                    (false, false) => drop(settings.remove(&key)),
-                    (false, true) => {
-                        let cause = if is_agreed { "cannot all be asked for" } else { "differ in" };
-                        return Err(format!(
-                            "the source's brokers {cause} the default of {key}; set it on the topic there"
-                        ));
-                    }
-                }
+                let values: Vec<_> = answers.iter().filter_map(|(_, other)| other.settings.get(&key)).collect();
+                let local = image.topic_configs(name).and_then(|local| local.get(&key));
+                let value = if is_complete { safest(&values).or(settings.get(&key)) } else { local };
+                match value.cloned() {
+                    Some(value) => settings.insert(key, value),
+                    None => settings.remove(&key),
+                };
             }
             Ok(settings)
         };
@@ -99,16 +95,43 @@ impl Mirrors {
             let Some(value) = &entry.value else { continue };
             let setting = Settings::from([(entry.name.clone(), value.clone())]);
             let is_set = entry.config_source != DEFAULT_CONFIG_SOURCE && !entry.is_default;
+            let local = image.topic_configs(&result.resource_name).and_then(|local| local.get(&entry.name));
             if ESSENTIAL_MIRRORED_KEYS.contains(&entry.name.as_str())
-                || is_set && validate_topic_configs(&self.cluster.config(), &setting).is_ok()
+                || is_set && (local == Some(value) || validate_topic_configs(&self.cluster.config(), &setting).is_ok())
             {
                 described.settings.extend(setting);
-                let local = image.topic_configs(&result.resource_name).and_then(|local| local.get(&entry.name));
                 if entry.config_source != TOPIC_CONFIG_SOURCE && local != Some(value) {
                     described.unconfirmed_keys.push(entry.name.clone());
                 }
             }
         }
         Ok(described)
+    }
+}
+
+/// Of the brokers' values for one setting, the highest limit, or else the most common one. In a tie, nothing is compacted.
+fn safest<'a>(values: &[&'a String]) -> Option<&'a String> {
+    // A negative limit is none.
+    let limit = |value: &str| value.parse::<i64>().ok().map(i64::cast_unsigned);
+    let count = |value: &str| values.iter().filter(|other| **other == value).count();
+    values.iter().copied().max_by_key(|value| (limit(value), count(value), !value.contains("compact"), *value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_brokers_default_removes_no_records() {
+        for (values, expected) in [
+            ("1000 604800000 1000", "604800000"),
+            ("604800000 -1", "-1"),
+            ("compact delete delete", "delete"),
+            ("compact delete", "delete"),
+            ("compact compact delete", "compact"),
+        ] {
+            let values: Vec<_> = values.split(' ').map(str::to_owned).collect();
+            assert_eq!(safest(&values.iter().collect::<Vec<_>>()).unwrap(), expected);
+        }
     }
 }

@@ -9,12 +9,13 @@ use protocol::records::is_mirrored_epoch;
 use serde::{Deserialize, Serialize};
 use state::cluster::{Image, Mirror, MirroredTopic, PartitionId, Topic};
 
-use super::copy::describe_divergence;
+use super::findings::{kept_records, stop_reason};
+use super::progress::Progress;
 use super::steps::Step;
 use super::{LedPartition, Mirrors};
 use crate::memory::blocking;
 use crate::mutex::lock;
-use crate::partition::PartitionKey;
+use crate::partition::{Partition, PartitionKey};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -24,6 +25,8 @@ pub(crate) struct LeaderStatus {
     pub(crate) id: PartitionId,
     /// The end of the records that would survive a power loss.
     pub(super) safe_end_offset: i64,
+    /// What the copy has removed although the source has it.
+    pub(super) shortfall: Option<String>,
     pub(crate) status: PartitionStatus,
 }
 
@@ -36,28 +39,41 @@ impl Mirrors {
         if image.mirror(name).is_err() {
             return Vec::new();
         }
-        let describe = |LedPartition { partition, mirrored, progress, .. }: LedPartition| {
+        let describe = |LedPartition { partition, progress, .. }: LedPartition| {
             let open = partition.mirrored_transactions();
             let (progress, index) = (lock(&progress), partition.key().1);
-            let recorded = mirrored.divergences.get(&index).filter(|_| !progress.is_verified);
-            let divergence = progress.divergence.as_ref().or(recorded).map(|evidence| describe_divergence(evidence));
+            let (stop_reason, shortfall) = (progress.stop_reason(), self.shortfall(&partition, &progress));
+            let obstacle = progress.obstacle.as_ref().map(|obstacle| obstacle.message.clone());
+            let kept = kept_records(&progress.findings, partition.log_start_offset());
             let status = PartitionStatus {
                 partition: index,
                 end_offset: Some(partition.high_watermark()),
                 source_end_offset: progress.source_end,
                 lag_ms: Some(progress.lag_ms(now_ms)),
                 is_copying: progress.is_copying(now_ms),
-                is_stopped: divergence.is_some() || progress.obstacle.as_ref().is_some_and(|one| one.is_lasting),
-                problem: divergence.or_else(|| progress.obstacle.as_ref().map(|one| one.message.clone())),
+                is_stopped: stop_reason.is_some(),
+                problem: stop_reason.or(obstacle).or(shortfall.clone()).or(kept),
                 open_transactions: open
                     .iter()
                     .filter_map(|one| Some((one.producer_id, one.current_txn_start_offset?)))
                     .collect(),
             };
-            LeaderStatus { id: partition.id(), safe_end_offset: partition.safe_end_offset(), status }
+            LeaderStatus { id: partition.id(), safe_end_offset: partition.safe_end_offset(), shortfall, status }
         };
         let led = self.led_partitions(&self.runtime(name), &image).into_iter();
         blocking(|| led.filter(|led| is_mirrored_epoch(led.leader_epoch)).map(describe).collect())
+    }
+
+    /// Describes the records that the limit on a directory's size has removed from the copy.
+    pub(super) fn shortfall(&self, partition: &Partition, progress: &Progress) -> Option<String> {
+        let (first, last) = (progress.source_start, partition.log_start_offset() - 1);
+        let is_limited = self.cluster.config().log_retention_total.is_some() && partition.follows_source_start();
+        (is_limited && progress.source_epoch.is_some() && first <= last).then(|| {
+            format!(
+                "ottla.log.retention.total.bytes has removed offsets {first} to {last}, which the source has; raise it and \
+                 delete the topic here to copy it again, or fail over"
+            )
+        })
     }
 
     /// Asks all leaders. The partitions of one that does not respond are left out.
@@ -91,7 +107,9 @@ impl Mirrors {
             (false, true) => State::Paused,
             (false, false) => State::Mirroring,
         };
-        let mut problems = if state == State::Mirroring { report.problems } else { Vec::new() };
+        // What is known about topics stays true while the source is not being compared.
+        let mut problems = report.problems;
+        problems.retain(|problem| state == State::Mirroring || problem.topic.is_some());
         if state == State::Mirroring && report.finished_ms.is_none() {
             let message = "its topics and groups have not been compared with the source yet".to_owned();
             problems.push(Problem { message, ..Problem::default() });
@@ -105,7 +123,7 @@ impl Mirrors {
             excluded_topic_pattern: mirror.spec.excluded_topics.clone(),
             group_pattern: mirror.spec.groups.clone(),
             topics,
-            groups: report.groups.copied.into_iter().map(|(group, _)| group).collect(),
+            groups: report.groups.copied,
             local_groups: report.groups.local,
             offsets_age_ms: report.offsets_ms.map(|ms| self.now_ms() - ms),
             problems,
@@ -136,24 +154,20 @@ fn partition_status(
     leader: Option<PartitionStatus>,
     source_end: Option<i64>,
 ) -> PartitionStatus {
-    let divergence = mirrored.divergences.get(&partition);
+    let stop_reason = mirrored.findings.get(&partition).and_then(stop_reason);
     match mirrored.ends.get(&partition) {
         Some(end) => PartitionStatus {
             partition,
             end_offset: Some(end.offset),
             source_end_offset: source_end.or(end.source_offset),
-            problem: divergence
-                .map(|evidence| format!("the source had lost records that were copied: {evidence}"))
-                .or_else(|| end.stop_reason.as_ref().map(|reason| format!("copying had stopped: {reason}"))),
+            problem: end.problem.clone(),
             open_transactions: end.open_transactions.clone(),
             ..PartitionStatus::default()
         },
         None => leader.unwrap_or_else(|| PartitionStatus {
             partition,
-            is_stopped: divergence.is_some(),
-            problem: Some(
-                divergence.map_or_else(|| "its leader here is unavailable".to_owned(), |one| describe_divergence(one)),
-            ),
+            is_stopped: stop_reason.is_some(),
+            problem: stop_reason.or_else(|| Some("its leader here is unavailable".to_owned())),
             ..PartitionStatus::default()
         }),
     }

@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::groups::GroupReport;
 use super::source::{CONSUMER_ID, DEBUGGING_ID, LATEST, Source, SourceView};
+use super::topics::uncopied;
 use super::{Mirrors, Runtime, coordinator};
 use crate::mutex::lock;
 use crate::partition::PartitionKey;
@@ -70,14 +71,17 @@ impl Mirrors {
                 .promoted_ends
                 .extend(ends.into_iter().filter_map(|(key, end)| Some((key, end.ok()?))));
             if mirror.is_promoted {
-                Ok(Vec::new())
+                Ok(uncopied(&image, name, &view))
             } else {
                 Ok(self.copy_metadata(runtime, source, &view, false).await)
             }
         };
-        let problems =
-            Box::pin(pass).await.unwrap_or_else(|message: String| vec![Problem { message, ..Problem::default() }]);
-        let mut report = lock(&runtime.report);
+        let (result, mut report) = (Box::pin(pass).await, lock(&runtime.report));
+        // A failover must still list the topics that were missing when the source was last seen.
+        let problems = result.unwrap_or_else(|message: String| {
+            let earlier = report.problems.iter().filter(|problem| problem.topic.is_some()).cloned();
+            [Problem { message, ..Problem::default() }].into_iter().chain(earlier).collect()
+        });
         let new = problems.iter().filter(|problem| !mirror.is_promoted && !report.problems.contains(problem));
         for problem in new.take(LOGGED_PROBLEMS_MAX) {
             warn!(mirror = name, problem = problem.to_string(), "the mirror cannot copy everything");

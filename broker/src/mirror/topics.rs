@@ -15,6 +15,7 @@ use tracing::info;
 use super::Mirrors;
 use super::settings::Settings;
 use super::source::{Source, SourceView};
+use super::status::LeaderStatuses;
 use crate::clock::wall_ms;
 use crate::cluster::default_schemas_cleanup_policy;
 use crate::config::{check_protected_retention, mirrored_keys, validate_topic_configs};
@@ -41,9 +42,10 @@ fn selected<'a>(
         |pattern: &Option<Pattern>, topic: &str| pattern.as_ref().is_some_and(|pattern| pattern.matches(topic));
     let is_selected = |(topic, source): &(&str, &MetadataResponseTopic)| {
         let own = image.topic(topic).and_then(|local| image.mirrored_topic(local.id)).filter(|own| own.mirror == name);
+        // Brokers and their tools use this prefix for their own topics, without always marking them as internal.
+        let is_internal = source.is_internal || topic.starts_with("__") && !mirror.spec.topics.contains("__");
         // Records refer to schemas by their IDs, so those are needed with any topic.
-        let is_matched =
-            *topic == SCHEMAS_TOPIC || matches(&included, topic) && !source.is_internal && !topic.starts_with("__");
+        let is_matched = *topic == SCHEMAS_TOPIC || matches(&included, topic) && !is_internal;
         match own {
             Some(own) => !own.is_promoted && view.topic(topic, own.source_id).is_ok(),
             None => is_matched && !matches(&excluded, topic) && !mirror.promoted_topics.contains(*topic),
@@ -55,6 +57,23 @@ fn selected<'a>(
     topics
 }
 
+/// The topics and partitions of the source that a promoted mirror does not have.
+pub(super) fn uncopied(image: &Image, name: &str, view: &SourceView) -> Vec<Problem> {
+    let problem = |topic: &str, message| Problem { topic: Some(topic.to_owned()), group: None, message };
+    let topics = image.mirror(name).map(|mirror| selected(image, name, mirror, view)).unwrap_or_default();
+    let mut problems: Vec<_> = topics.iter().map(|(topic, _)| problem(topic, "it was not copied".to_owned())).collect();
+    for (topic, mirrored) in image.topics_of_mirror(name) {
+        let count = view.topic(&topic.name, mirrored.source_id).map_or(0, |source| source.partitions.len());
+        if !topic.is_mirrored() && count > mirrored.ends.len() {
+            problems.push(problem(
+                &topic.name,
+                format!("only {} of its {count} partitions were copied", mirrored.ends.len()),
+            ));
+        }
+    }
+    problems
+}
+
 impl Mirrors {
     /// Returns what could not be copied.
     pub(super) async fn copy_topics(&self, name: &str, source: &Source, view: &SourceView) -> Vec<Problem> {
@@ -63,14 +82,17 @@ impl Mirrors {
         let mut report =
             |topic: &str, message| problems.push(Problem { topic: Some(topic.to_owned()), group: None, message });
         for chunk in selected(&image, name, mirror, view).chunks(CHUNK_SIZE) {
-            let mut new = Vec::<NewMirroredTopic>::new();
+            let (mut new, mut leaders) = (Vec::<NewMirroredTopic>::new(), None);
             for ((topic, found), settings) in chunk.iter().zip(self.source_settings(&image, source, view, chunk).await)
             {
                 let outcome = match (image.topic(topic), settings) {
                     (Some(local), _) if image.mirrored_topic(local.id).is_none_or(|own| own.mirror != name) => {
                         Err("a topic of that name exists here; delete it, or leave it out with --exclude".to_owned())
                     }
-                    (Some(local), settings) => self.follow_topic(&image, local, found, settings).await,
+                    (Some(local), settings) => {
+                        let followed = self.follow_settings(&image, local, settings, &mut leaders).await;
+                        self.follow_partitions(&image, local, found).await.and(followed)
+                    }
                     (None, Ok(settings)) => {
                         let preceding = new.iter().map(|new| new.topic.assignments.len()).sum();
                         let partitions = i32::try_from(found.partitions.len()).unwrap_or(i32::MAX);
@@ -100,12 +122,11 @@ impl Mirrors {
         problems
     }
 
-    async fn follow_topic(
+    async fn follow_partitions(
         &self,
         image: &Image,
         local: &Topic,
         source: &MetadataResponseTopic,
-        settings: Result<Settings, String>,
     ) -> Result<(), String> {
         let (cluster, name) = (&self.cluster, local.name.to_string());
         let count = i32::try_from(source.partitions.len()).unwrap_or(i32::MAX);
@@ -121,6 +142,18 @@ impl Mirrors {
             cluster.propose_single(Command::ChangeMirrors(change)).await.map_err(|error| error.message)?;
             info!(topic = name, partitions = count, "partitions added, as at the mirror's source");
         }
+        Ok(())
+    }
+
+    /// `leaders` keeps their statuses, which must be newer than `settings`, for the next topic.
+    async fn follow_settings(
+        &self,
+        image: &Image,
+        local: &Topic,
+        settings: Result<Settings, String>,
+        leaders: &mut Option<LeaderStatuses>,
+    ) -> Result<(), String> {
+        let (cluster, name) = (&self.cluster, local.name.to_string());
         let (settings, old) = (settings?, image.topic_configs(&name));
         let change = |key: &str| match (settings.get(key), old.and_then(|old| old.get(key))) {
             (new, old) if new == old => None,
@@ -129,6 +162,16 @@ impl Mirrors {
         let changes: BTreeMap<_, _> = mirrored_keys().filter_map(change).collect();
         if changes.is_empty() {
             return Ok(());
+        }
+        if let Some(mirrored) = image.mirrored_topic(local.id).filter(|_| leaders.is_none()) {
+            *leaders = Some(self.gather_statuses(image, &mirrored.mirror).await);
+        }
+        // The settings of a source that has another history could compact or delete what only the copy has.
+        let is_copying = |index| {
+            leaders.as_ref().and_then(|all| all.get(&(local.id, index))).is_some_and(|one| one.status.is_copying)
+        };
+        if !(0..local.partition_count()).all(is_copying) {
+            return Err("its changed settings wait until all its partitions are being copied".to_owned());
         }
         let alteration =
             ConfigAlteration { resource: ConfigResource::Topic(name.clone()), change: ConfigChange::Update(changes) };

@@ -1,4 +1,4 @@
-//! What a mirrored partition's leader does beside copying: it follows the source's log start offset, records a divergence,
+//! What a mirrored partition's leader does beside copying: it follows the source's log start offset, records its findings,
 //! and completes a promotion. Each step follows from the log and the metadata, so any later leader continues it.
 
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use state::cluster::{Command, FinishedPartition, MirrorChange, MirrorEnd};
 use tokio::time::timeout;
 use tracing::{debug, warn};
 
+use super::findings::kept_records;
 use super::{LedPartition, Mirrors, Runtime};
 use crate::backup::delete_tiered_records;
 use crate::disk_pool::{self, WriterClass};
@@ -26,11 +27,11 @@ pub(super) async fn run(mirrors: Arc<Mirrors>, runtime: Arc<Runtime>) {
         let (mut finished, mut interval) = (Vec::new(), INTERVAL);
         for led in mirrors.led_partitions(&runtime, &image) {
             if !led.mirrored.is_promoted {
-                record_divergence(&mirrors, &led).await;
+                record_findings(&mirrors, &led).await;
                 follow_log_start(&mirrors, &led).await;
             } else if is_mirrored_epoch(led.leader_epoch) {
                 interval = PROMOTION_INTERVAL;
-                finished.extend(blocking(|| finish(&led)));
+                finished.extend(blocking(|| finish(&mirrors, &led)));
             } else if led.partition.log().first_open_txn_offset().is_some() {
                 // A replica that had not truncated its uncommitted batches yet can be elected just after the promotion.
                 blocking(|| abort_transactions(&led));
@@ -50,20 +51,16 @@ async fn propose(mirrors: &Mirrors, change: MirrorChange) {
     }
 }
 
-async fn record_divergence(mirrors: &Mirrors, led: &LedPartition) {
-    let is_recorded = led.mirrored.divergences.contains_key(&led.partition.key().1);
-    let (evidence, is_verified) = {
-        let progress = lock(&led.progress);
-        (progress.divergence.clone(), progress.is_verified)
-    };
-    if if is_recorded { is_verified } else { evidence.is_some() } {
+async fn record_findings(mirrors: &Mirrors, led: &LedPartition) {
+    let findings = lock(&led.progress).findings.clone();
+    if findings != led.mirrored.findings.get(&led.partition.key().1).cloned().unwrap_or_default() {
         let (partition, leader_epoch) = (led.partition.id(), led.leader_epoch);
-        propose(mirrors, MirrorChange::SetDivergence { partition, leader_epoch, evidence }).await;
+        propose(mirrors, MirrorChange::SetFindings { partition, leader_epoch, findings }).await;
     }
 }
 
 async fn follow_log_start(mirrors: &Mirrors, led: &LedPartition) {
-    let (partition, source_start) = (Arc::clone(&led.partition), lock(&led.progress).source_start);
+    let (partition, source_start) = (Arc::clone(&led.partition), lock(&led.progress).deleted_below());
     let offset = partition.deletable_end_offset(source_start);
     if offset <= partition.log_start_offset()
         || delete_tiered_records(&mirrors.cluster, &partition, offset).await.is_err()
@@ -78,7 +75,7 @@ async fn follow_log_start(mirrors: &Mirrors, led: &LedPartition) {
 
 /// Returns the report on a promoted partition that does not accept writes yet, if one is due. Its open transactions are recorded
 /// before they are aborted, so that the operator learns of them whatever crashes. Blocks on the disk.
-fn finish(led: &LedPartition) -> Option<FinishedPartition> {
+fn finish(mirrors: &Mirrors, led: &LedPartition) -> Option<FinishedPartition> {
     let LedPartition { partition, leader_epoch, mirrored, progress } = led;
     let (offset, open) = (partition.log_end_offset(), partition.mirrored_transactions());
     if partition.safe_end_offset() < offset {
@@ -92,10 +89,11 @@ fn finish(led: &LedPartition) -> Option<FinishedPartition> {
     let open_transactions =
         open.iter().filter_map(|one| Some((one.producer_id, one.current_txn_start_offset?))).collect();
     let progress = lock(progress);
+    let problem = progress.stop_reason().or_else(|| mirrors.shortfall(partition, &progress));
+    let problem = problem.or_else(|| kept_records(&progress.findings, partition.log_start_offset()));
     // The remedy that follows the cause no longer applies.
-    let stop = progress.obstacle.as_ref().filter(|obstacle| obstacle.is_lasting);
-    let stop_reason = stop.and_then(|obstacle| obstacle.message.split(';').next()).map(str::to_owned);
-    let end = MirrorEnd { offset, source_offset: progress.source_end, open_transactions, stop_reason };
+    let problem = problem.and_then(|problem| problem.split(';').next().map(str::to_owned));
+    let end = MirrorEnd { offset, source_offset: progress.source_end, open_transactions, problem };
     Some(FinishedPartition { partition: partition.id(), leader_epoch: *leader_epoch, end })
 }
 

@@ -72,6 +72,8 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "HOST:PORT,…")]
     from: String,
     /// Copy the topics whose whole name matches, also those created later, and _schemas
+    ///
+    /// Names that start with __ match only if the pattern contains __.
     #[arg(long, value_name = "REGEX", default_value = ".*")]
     topics: String,
     /// Leave out the topics whose whole name matches
@@ -196,7 +198,8 @@ async fn promote(cluster: &Cluster, args: &PromoteArgs, verb: Verb) -> Outcome {
     let is_lossy = |topic: &TopicStatus| {
         topic.lag() > Some(0) || topic.partitions.iter().any(|partition| !partition.open_transactions.is_empty())
     };
-    match is_planned && mirror.topics.iter().any(is_lossy) {
+    let lacks_topics = args.topics.is_none() && mirror.problems.iter().any(|problem| problem.topic.is_some());
+    match is_planned && (lacks_topics || mirror.topics.iter().any(is_lossy)) {
         true => Err(Failure::Input("the topics are writable, but the source has records that they lack".to_owned())),
         false => Ok(()),
     }

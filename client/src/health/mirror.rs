@@ -41,7 +41,7 @@ pub fn mirror(status: &MirrorStatus) -> Vec<Finding> {
     } else if let Some((names, problem)) = matching(false, &is_behind) {
         warn(format!("may be more than {} behind in {names}", duration(LAG_THRESHOLD_MS)), problem);
     } else if let Some((names, problem)) = matching(false, &|one| !one.is_stopped && one.problem.is_some()) {
-        warn(format!("is not copying {names}"), problem);
+        warn(format!("has a problem in {names}"), problem);
     }
     if let Some((names, problem)) = matching(false, &|partition| partition.is_stopped) {
         findings.push(Finding::fail(CHECK, format!("mirror {name} has stopped copying {names}"), problem));

@@ -169,7 +169,7 @@ impl Command {
                 !matches!(change, NodeChange::AllocateId { .. } | NodeChange::SetBalancing { .. })
             }
             Command::ChangeBackup(change) => matches!(change, BackupChange::RestoreTopic(_)),
-            Command::ChangeMirrors(change) => !matches!(change, MirrorChange::SetDivergence { .. }),
+            Command::ChangeMirrors(change) => !matches!(change, MirrorChange::SetFindings { .. }),
             Command::RaiseMetadataVersion(_) => false,
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,

@@ -45,10 +45,21 @@ pub struct MirroredTopic {
     pub added_ms: i64,
     /// Whether copying has ended for good. Each partition accepts writes once its leader has finished it.
     pub is_promoted: bool,
-    /// The partitions whose source has had other records than the copy, with the evidence, which may not last.
-    pub divergences: BTreeMap<i32, String>,
+    /// What the partitions' leaders have noticed, by partition.
+    pub findings: BTreeMap<i32, SourceFindings>,
     /// Where copying ended, by partition.
     pub ends: BTreeMap<i32, MirrorEnd>,
+}
+
+/// What has happened at a partition's source. It is recorded because the evidence there may not last.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceFindings {
+    /// The evidence that the source has had other records than the copy, until it has the same again.
+    pub divergence: Option<String>,
+    /// Whether compaction may have removed tombstones or markers before they were copied.
+    pub has_missed_tombstones: bool,
+    /// The copy's end and the source's start, when the source last had none of the records that the copy keeps.
+    pub vanished: Option<(i64, i64)>,
 }
 
 /// The state of a partition when copying ended.
@@ -60,8 +71,8 @@ pub struct MirrorEnd {
     pub source_offset: Option<i64>,
     /// The producer ID and first offset of each open transaction, which the leader then aborts.
     pub open_transactions: Vec<(i64, i64)>,
-    /// Why copying had stopped earlier, if it had.
-    pub stop_reason: Option<String>,
+    /// What else the copy is known to lack, or why copying had stopped earlier.
+    pub problem: Option<String>,
 }
 
 /// A change to the mirrors.
@@ -83,8 +94,8 @@ pub enum MirrorChange {
         count: i32,
         assignments: Vec<Vec<i32>>,
     },
-    /// Records or clears a divergence, unless `leader_epoch` is stale.
-    SetDivergence { partition: PartitionId, leader_epoch: i32, evidence: Option<String> },
+    /// Replaces a partition's findings, unless `leader_epoch` is stale.
+    SetFindings { partition: PartitionId, leader_epoch: i32, findings: SourceFindings },
     /// Ends copying for all of these topics or for none. With `is_whole`, they must be all that are left.
     Promote {
         name: String,

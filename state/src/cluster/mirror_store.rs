@@ -90,10 +90,9 @@ impl Image {
                 let new = NewPartitions { topic_id: *topic_id, count: *count, assignments: assignments.clone() };
                 self.add_mirrored_partitions(&new)
             }
-            MirrorChange::SetDivergence { partition, leader_epoch, evidence } => {
+            MirrorChange::SetFindings { partition, leader_epoch, findings } => {
                 self.mirrored_for_leader(*partition, *leader_epoch).map(|mut mirrored| {
-                    mirrored.divergences.remove(&partition.partition);
-                    mirrored.divergences.extend(evidence.clone().map(|evidence| (partition.partition, evidence)));
+                    mirrored.findings.insert(partition.partition, findings.clone());
                     self.mirrored_topics.insert(partition.topic_id, Arc::new(mirrored));
                 })
             }

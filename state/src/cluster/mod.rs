@@ -74,7 +74,7 @@ pub use log_election_state::{LogElection, LogReport, Loss, ReplicaLoss};
 pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
 pub use mirror_state::{
-    FinishedPartition, Mirror, MirrorChange, MirrorEnd, MirrorSpec, MirroredTopic, NewMirroredTopic,
+    FinishedPartition, Mirror, MirrorChange, MirrorEnd, MirrorSpec, MirroredTopic, NewMirroredTopic, SourceFindings,
 };
 pub use mirror_store::{MIRRORS_MAX, PRODUCER_ID_FLOORS};
 pub use node_state::{Balancing, NodeChange, NodeState, Removal};

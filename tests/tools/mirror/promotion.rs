@@ -77,3 +77,37 @@ async fn restored_cluster_starts_paused_and_continues_an_open_transaction() {
     let cluster = connect(&pair.copy).await;
     assert_eq!(read_visible_values(&cluster, "t", 0, Isolation::ReadCommitted).await, ["a", "b"]);
 }
+
+#[test]
+fn what_was_never_copied_is_listed_after_the_source_has_gone() {
+    let mut pair = Pair::start(&[], &[]);
+    let (source, copy) = (pair.source.address.clone(), pair.copy.address.clone());
+    [(&source, "taken"), (&copy, "taken"), (&source, "__named")].into_iter().for_each(|(address, topic)| {
+        run(address, &format!("topic create {topic}"));
+    });
+    run(&copy, &format!("mirror create m --from {source} --topics nothing"));
+    assert_fails(&copy, PROMOTE, "has no topics");
+    run(&copy, &format!("mirror create m --from {source} --topics t.*|__n.* --update"));
+    assert_eq!(pair.status().topics.iter().map(|topic| &topic.name).collect::<Vec<_>>(), ["__named", "t"]);
+    pair.source.crash();
+    pair.await_change("the source is missed", || pair.status().problems.len() == 2);
+    assert!(run(&copy, "mirror failover m").contains("topic taken: "));
+
+    pair.source = pair.source.restart();
+    run(&source, "topic grow t -p 3");
+    pair.await_change("the new partitions are reported", || {
+        run(&copy, "mirror describe m").contains("topic t: only 1 of its 3 partitions were copied")
+    });
+}
+
+#[test]
+fn copy_that_the_size_limit_has_trimmed_is_not_promoted() {
+    let pair = Pair::start(&[], &["ottla.log.retention.total.bytes=2097152"]);
+    run(&pair.source.address, "config set --topic t segment.bytes=1048576");
+    (0..6).for_each(|_| pair.produce(&"x".repeat(600_000)));
+    pair.create();
+    let reason = "ottla.log.retention.total.bytes has removed offsets 0 to";
+    pair.await_problem(reason);
+    assert_fails(&pair.copy.address, &format!("{PROMOTE} --timeout 0s"), reason);
+    assert!(run(&pair.copy.address, "mirror failover m").contains(reason));
+}

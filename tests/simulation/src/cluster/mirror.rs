@@ -15,7 +15,7 @@ use super::clients::{commits, reader};
 use super::faults::await_busy_moment;
 use super::node::Node;
 use super::operator::insist_with;
-use super::plan::{COMPACTED, PLAIN};
+use super::plan::PLAIN;
 use super::recovery::{HEALING_TIMEOUT, persist, require};
 use super::world::{World, ensure};
 
@@ -132,16 +132,21 @@ async fn apply_remedies(world: &World, status: &MirrorStatus) -> Result<(), Clie
     if status.state == State::Paused {
         insist(world, &format!("mirror resume {NAME}")).await;
     }
-    let problems = status.topics.iter().flat_map(|topic| &topic.partitions).filter_map(|one| one.problem.as_ref());
-    let problems: Vec<_> = problems.map(String::as_str).collect();
-    if problems.iter().any(|problem| problem.contains("has compacted records that the mirror had not read")) {
-        world.mirror.kept_ends.borrow_mut().retain(|partition, _| *partition.topic != *COMPACTED);
-        let _ = command(world, &format!("topic delete {COMPACTED}")).await;
+    let mut problems = Vec::new();
+    for topic in status.topics.iter().filter(|topic| !topic.state.has_ended()) {
+        let found: Vec<_> = topic.partitions.iter().filter_map(|partition| partition.problem.clone()).collect();
+        // Any other problem must pass by itself, because the source never loses a committed record.
+        let causes = ["has compacted records that the mirror had not read", "has deleted or lost all offsets"];
+        if found.iter().any(|problem| causes.iter().any(|cause| problem.contains(cause))) {
+            world.mirror.kept_ends.borrow_mut().retain(|partition, _| *partition.topic != *topic.name);
+            let _ = command(world, &format!("topic delete {}", topic.name)).await;
+        }
+        problems.extend(found);
     }
-    let is_complete = status.problems.is_empty()
-        && world.plan.topics.iter().all(|name| status.topics.iter().any(|one| one.name == *name));
+    problems.extend(status.problems.iter().filter(|_| !status.state.has_ended()).map(ToString::to_string));
+    let is_complete = world.plan.topics.iter().all(|name| status.topics.iter().any(|topic| topic.name == *name));
     let is_settled = status.topics.iter().all(|topic| matches!(topic.state, State::Mirroring | State::Promoted));
-    require(is_complete && is_settled && problems.is_empty(), format!("{problems:?} {:?}", status.problems))
+    require(is_complete && is_settled && problems.is_empty(), format!("{problems:?}"))
 }
 
 async fn check(world: &World, cluster: &Cluster, status: &MirrorStatus) -> Result<(), ClientError> {

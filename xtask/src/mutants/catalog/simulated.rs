@@ -208,13 +208,13 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "mirror-misses-tombstones",
         file: "broker/src/mirror/copy.rs",
-        find: ".may_miss_tombstones(retention_ms, now_ms)",
-        replace: ".may_miss_tombstones(retention_ms, now_ms) && !MUTATED",
+        find: ".may_miss_tombstones(&partition, now_ms)",
+        replace: ".may_miss_tombstones(&partition, now_ms) && !MUTATED",
     },
     SimulatedMutant {
         name: "mirror-trusts-one-brokers-default",
         file: "broker/src/mirror/settings.rs",
-        find: "match (is_agreed && is_complete, ",
-        replace: "match (is_agreed && is_complete || MUTATED, ",
+        find: "let value = if is_complete {",
+        replace: "let value = if settings.get(&key).is_some_and(|value| value == \"compact\") && MUTATED { settings.get(&key) } else if is_complete {",
     },
 ];
