@@ -16,7 +16,8 @@ const REPAIRED: &str = "metadata log repaired";
 pub(crate) type Damage = fn(&Path);
 
 pub(crate) const DAMAGES: [Damage; 5] = [
-    |path| overwrite(path, |content| *content.iter_mut().nth_back(1).unwrap() ^= 1),
+    // The lowest bit would turn formats 4 and 5 into each other, and both are valid.
+    |path| overwrite(path, |content| *content.iter_mut().nth_back(1).unwrap() ^= 2),
     |path| overwrite(path, |content| content.truncate(content.len() / 2)),
     |path| overwrite(path, |content| content.fill(0)),
     |path| overwrite(path, Vec::clear),

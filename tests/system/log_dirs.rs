@@ -75,8 +75,8 @@ async fn new_replicas_go_to_the_uncordoned_directory_with_the_fewest() {
     assert_eq!(read_values(&cluster, "old1", 0).await, ["old1"]);
     create_topic(&cluster, "spread", 4, &[]).await;
     assert_eq!(placement(&describe(&cluster, 1).await, "spread"), [vec![0, 2], vec![], vec![1, 3]]);
-    for dir in [&a, &b, &c] {
-        assert!(fs::read_to_string(dir.join("ottla-format")).unwrap().starts_with("version=4"));
+    for (dir, version) in [(&a, "version=5"), (&b, "version=4"), (&c, "version=4")] {
+        assert!(fs::read_to_string(dir.join("ottla-format")).unwrap().starts_with(version));
     }
 
     let cordon = format!("cordoned.log.dirs={}", b.display());
