@@ -103,6 +103,10 @@ async fn reconcile(node: &Node, handles: &RaftHandles, metrics: &Metrics) -> Res
     if is_dynamic(&metrics.membership_config) || dynamic::is_voter_leaving(&handles.published.image(), metrics) {
         return dynamic::reconcile(node, handles, metrics).await;
     }
+    if !replaced.is_empty() {
+        // Nothing else would wake this task once the replacement has caught up.
+        return Ok(ReconcileOutcome::Waiting);
+    }
     if node.connections.voter_list.shared_name().is_some() {
         // The addresses behind a name come and go with the nodes' health, so they do not determine the voters.
         return Ok(ReconcileOutcome::Settled);
