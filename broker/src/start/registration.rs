@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use protocol::{ErrorCode, Uuid};
-use raft::{BrokerEpochMarker, OsDisk, Quorum};
+use raft::{BrokerEpochMarker, OsDisk, ProposeError, Quorum};
 use state::cluster::{
-    BrokerIncarnation, BrokerRegistration, Command, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
-    ReplicaFinding, ReplicaReport, Topic,
+    BrokerIncarnation, BrokerRegistration, Command, CommandResult, Listener, Loss, MetadataVersion, PartitionId,
+    RegisterBroker, ReplicaFinding, ReplicaReport, Topic,
 };
 use storage::dir_set::{DirSet, Replica};
 use storage::{StorageError, TopicPartition};
@@ -22,6 +23,7 @@ use crate::server::BoundListener;
 
 /// After this many conflicting registration attempts, the broker concludes that another broker uses its `node.id`.
 const ATTEMPTS_MAX: usize = 5;
+const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 /// The maximum number of incarnation ids (one per broker start) stored in the data directory. The list grows with every
 /// start that ends before registering.
@@ -77,8 +79,7 @@ pub(super) async fn register(
             replaces_epoch,
             lost_records: has_partial_loss && !reports_by_partition || is_stale,
         });
-        let applied = quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
-        match applied.into_broker_epoch() {
+        match propose_until_applied(quorum, command).await?.into_broker_epoch() {
             Ok(epoch) => {
                 if is_stale {
                     warn!(
@@ -111,6 +112,24 @@ pub(super) async fn register(
         }
     }
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
+}
+
+/// Proposes an idempotent command, and waits for as long as the quorum is unavailable. A node that exited instead would take
+/// its own vote away.
+async fn propose_until_applied(quorum: &Quorum, command: Command) -> Result<CommandResult, BrokerError> {
+    loop {
+        let proposed = tokio::select! {
+            proposed = quorum.propose(command.clone()) => proposed,
+            reason = quorum.failed() => return Err(BrokerError::QuorumFailed(reason)),
+        };
+        match proposed {
+            Err(error @ (ProposeError::NotLeader { .. } | ProposeError::OutcomeUnknown)) => {
+                warn!(%error, "cannot register this broker yet; retrying; start the missing voters");
+                tokio::time::sleep(RETRY_BACKOFF).await;
+            }
+            proposed => return proposed.map_err(|error| BrokerError::QuorumFailed(error.to_string())),
+        }
+    }
 }
 
 /// Returns the marker to update after the registration, unless this is the broker's first.
@@ -246,7 +265,7 @@ pub(super) async fn report_loss(
     };
     for chunk in affected.chunks(REPORTS_PER_COMMAND) {
         let command = Command::ReportReplicas { replica, reports: chunk.iter().map(report).collect() };
-        quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
+        propose_until_applied(quorum, command).await?;
     }
     Ok(())
 }

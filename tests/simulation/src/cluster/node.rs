@@ -87,6 +87,7 @@ impl Node {
                 Exit::Aborted => simos::fail(&format!("node {} aborted: {}", self.id, self.last_lines(4))),
                 Exit::Code(code @ 1..) => {
                     eprintln!("node {} exited with code {code}", self.id);
+                    self.check_reason_to_exit();
                     self.failures.update(|failures| failures + 1);
                     sleep(FAILURE_BACKOFF).await;
                 }
@@ -101,6 +102,15 @@ impl Node {
             self.machine.power_on();
             self.earlier_output.borrow_mut().push_str(&self.process().output());
             self.process.set(spawn(&self.mistake.borrow()));
+        }
+    }
+
+    /// A broker must wait for other nodes, however long they take.
+    fn check_reason_to_exit(&self) {
+        let reason = self.last_lines(1);
+        if ["has no known leader", "timed out waiting for the metadata quorum"].iter().any(|text| reason.contains(text))
+        {
+            simos::fail(&format!("node {} exited instead of waiting: {reason}", self.id));
         }
     }
 
