@@ -120,6 +120,8 @@ pub(crate) struct Partition {
     hidden_tail: flushing::hidden_tail::HiddenTail,
     /// The high watermark that the leader last reported to this follower.
     leader_high_watermark: AtomicI64,
+    /// The last leader epoch in which this replica has logged that the leader lacks its records.
+    disputed_epoch: AtomicI32,
     role: Mutex<Role>,
     locations: LogLocations,
     log_start: replica::log_start::LogStartState,
@@ -168,6 +170,7 @@ impl Partition {
             high_watermark: AtomicI64::new(log.checkpointed_high_watermark()),
             hidden_tail: flushing::hidden_tail::HiddenTail::default(),
             leader_high_watermark: AtomicI64::new(0),
+            disputed_epoch: AtomicI32::new(-1),
             role: Mutex::new(Role::Unassigned),
             tombstones: replica::tombstones::TombstoneGuard::new(&log),
             locations: LogLocations::new(log, dir),

@@ -142,6 +142,10 @@ async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
 /// Reports to the controller each leader that lacks records of a local replica. The follower detects the problem again
 /// with every fetch, so a lost report needs no retry here.
 async fn dispute_leaders(cluster: &Arc<Cluster>) {
+    // The controller would log each report, only to reject it.
+    if !cluster.image().is_active(cluster.node_id()) {
+        return;
+    }
     let report = |(key, leader_epoch)| ReplicaReport {
         partition: partition_id(key),
         finding: ReplicaFinding::LeaderLacksRecords { leader_epoch },

@@ -151,7 +151,9 @@ impl Partition {
             }
             FollowerStep::Dispute(offset) => {
                 let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
-                warn!(partition = %self, offset, high_watermark, end = log.end, "not truncating: the leader lacks records that may be committed; asking the controller to compare the logs");
+                if self.disputed_epoch.swap(leader_epoch, Ordering::Relaxed) != leader_epoch {
+                    warn!(partition = %self, offset, high_watermark, end = log.end, "not truncating: the leader lacks records that may be committed; asking the controller to compare the logs");
+                }
                 self.shared.replication_queues.report_dispute(self.key(), leader_epoch);
                 return Ok(());
             }
