@@ -8,6 +8,7 @@ use test_support::topics;
 use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
 use crate::direct_requests::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, metric, until_readyz};
+use crate::runbook::run;
 use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 const HUNG_FLUSH: &str = "fsync,fdatasync:delay_enter=600s";
@@ -41,6 +42,10 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
         }
         until_readyz(&nodes.up[&hung], "disk stalled: flushing").await;
         assert_eq!(metric(&nodes.up[&hung], "ottla_log_dir_stalled"), 1.0);
+        let doctor = run(&["doctor", "--read-only", "-b", &format!("{}:9092", nodes.host(hung))], "");
+        let report = String::from_utf8_lossy(&doctor.stdout);
+        assert!(!doctor.status.success() && report.contains("the disk is stalled: flushing"), "{report}");
+        assert!(!report.contains("have a leader and a full ISR"), "{report}");
         load.await_progress().await;
         fault.remove();
         until_readyz(&nodes.up[&hung], "ready").await;

@@ -2,7 +2,9 @@
 //!
 //! v1 adds sources and synonyms (KIP-226), and v3 types and documentation (KIP-569).
 
-use client::health::{Finding, Level, WARNING_KEY, corrupt_logs, hanging_transactions, offline_logs, rejected_writes};
+use client::health::{
+    Finding, Level, WARNING_KEY, corrupt_logs, hanging_transactions, offline_logs, rejected_writes, stalled_disk,
+};
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
@@ -155,6 +157,7 @@ fn warnings(context: &Context) -> Vec<Finding> {
         report(partitions.offline_only_replicas(), offline_logs),
         report(partitions.corrupt_logs(), corrupt_logs),
         report(hanging(context), hanging_transactions),
+        partitions.disk_stall().map(|stall| stalled_disk(context.broker.node_id(), &stall)),
     ];
     let mut findings: Vec<_> = logs.into_iter().flatten().chain(registry).collect();
     for dir in partitions.dirs() {

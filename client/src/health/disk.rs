@@ -34,6 +34,12 @@ pub(super) fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Find
     }
 }
 
+/// The finding for a disk operation that has not returned.
+#[must_use]
+pub fn stalled_disk(broker_id: i32, stall: &str) -> Finding {
+    Finding::fail(CHECK, format!("broker {broker_id}: the disk is stalled: {stall}"), "check the disk (dmesg)")
+}
+
 pub(super) fn unknown_usage(broker_id: i32, reason: &str) -> Finding {
     let message = format!("broker {broker_id}: disk usage is unknown: {reason}");
     Finding::warn(CHECK, message, "run `df -h` on the broker's host")

@@ -23,7 +23,7 @@ use serde::Serialize;
 pub use backup::{backup, summary as backup_summary};
 pub use certificate::{certificate, describe_certificate};
 pub use clock::{CLOCK_PROBLEM_KEY, CLOCK_REMEDY};
-pub use disk::{rejected_writes, size};
+pub use disk::{rejected_writes, size, stalled_disk};
 pub use groups::{GroupLags, LAG_THRESHOLD};
 pub use members::{NO_CONTROLLER, duration, time_since_contact};
 pub use mirror::mirror;

@@ -148,19 +148,30 @@ impl Survey {
         };
         let ms_since_contact = members.map(|members| members.ms_since_contact.clone()).unwrap_or_default();
         let problems = problem_groups(&self.metadata, &self.min_isrs, &ms_since_contact);
-        // Without an active controller, leaders and ISRs may be stale, so only known problems are reported.
-        let is_stale = members.is_some_and(|members| members.controller.is_none());
-        if !is_stale || !problems.is_empty() {
+        // If leaders and ISRs may be stale, only known problems are reported.
+        let staleness = members.and_then(|members| self.staleness(members));
+        if staleness.is_none() || !problems.is_empty() {
             findings.extend(partitions::partitions(problems, self.topic_count, self.partition_count));
         }
-        if is_stale {
-            let message = "partition health is unknown: leaders and ISRs are not updated without an active controller";
-            findings
-                .push(Finding::warn(partitions::CHECK, message, "restore the controller quorum first").consequence());
+        if let Some((reason, remedy)) = staleness {
+            let message = format!("partition health is unknown: {reason}");
+            findings.push(Finding::warn(partitions::CHECK, message, remedy).consequence());
         } else if let Some(members) = members {
             findings.extend(self.fault_tolerance(members));
         }
         findings
+    }
+
+    /// Why the metadata may be stale, and the remedy.
+    fn staleness(&self, members: &Members) -> Option<(String, &'static str)> {
+        if members.controller.is_none() {
+            let reason = "leaders and ISRs are not updated without an active controller";
+            return Some((reason.to_owned(), "restore the controller quorum first"));
+        }
+        let is_listed = |id| self.metadata.brokers.iter().any(|broker| broker.node_id == id);
+        let fenced = members.brokers.iter().find(|broker| broker.is_fenced && is_listed(broker.broker_id))?;
+        let reason = format!("the metadata of {} still lists the fenced broker {}", self.bootstrap, fenced.broker_id);
+        Some((reason, "check again, with the address of another broker"))
     }
 
     /// Reports the state of the quorum and the impact of each node's failure. Returns no findings for a single node.
