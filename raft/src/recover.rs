@@ -168,6 +168,7 @@ impl SalvagedMetadata {
                 let is_same_topic =
                     logs.get(&name).is_some_and(|log| log.topic_id == Some(topic.id) || log.end_offset == 0);
                 let log = if is_same_topic { logs.remove(&name) } else { None };
+                let set_aside = log.iter().flat_map(|log| &log.set_aside).filter(|part| part.is_part_of_log());
                 partitions.push(RecoveredPartition {
                     topic: topic.name.to_string(),
                     partition,
@@ -176,7 +177,7 @@ impl SalvagedMetadata {
                     start_offset: log.as_ref().map_or(0, |log| log.first_offset),
                     end_offset: log.as_ref().map_or(0, |log| log.end_offset),
                     known_end_offset: log.as_ref().map_or(0, |log| log.claimed_offset.max(log.end_offset)),
-                    set_aside_bytes: log.iter().flat_map(|log| &log.set_aside).map(|file| file.bytes).sum(),
+                    set_aside_bytes: set_aside.map(|part| part.bytes).sum(),
                 });
             }
         }

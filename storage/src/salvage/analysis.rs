@@ -21,6 +21,10 @@ const SWAP_SUFFIX: &str = ".log.swap";
 /// The suffixes of leftover files that still hold records, and that normal log recovery would delete.
 const LEFTOVER_SUFFIXES: [&str; 3] = [".log.deleted", ".log.cleaned", ".log.tmp"];
 
+pub(super) fn is_leftover(name: &str) -> bool {
+    LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+}
+
 /// The contents of a partition directory, and the salvage plan for it.
 pub(super) struct PartitionAnalysis {
     pub(super) plan: PartitionPlan,
@@ -75,7 +79,7 @@ impl PartitionAnalysis {
                     segment = SegmentFile::read(disk, &dir, name, start, &known_ends)?;
                 }
                 segments.push(segment);
-            } else if LEFTOVER_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+            } else if is_leftover(name) {
                 let path = dir.join(name);
                 let bytes = disk.open(&path, false).and_then(|file| file.len());
                 let bytes = bytes.map_err(StorageError::io("read", &path))?;

@@ -68,6 +68,13 @@ pub struct SetAside {
     pub reason: String,
 }
 
+impl SetAside {
+    /// Whether the data belongs to the log, unlike a file that a deletion or a rewrite has left behind.
+    pub fn is_part_of_log(&self) -> bool {
+        !analysis::is_leftover(&self.file)
+    }
+}
+
 /// Reports what [`apply`] would do to each partition of `data_dir`. Reads every segment and changes nothing.
 pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
     let checkpoints = Checkpoints::open(disk, data_dir)?;
