@@ -11,12 +11,13 @@ use storage::{Disk, DiskFile};
 
 use crate::cpu::{Address, real_syscall};
 use crate::descriptors::Object;
-use crate::kernel::Kernel;
+use crate::kernel::{Kernel, MILLISECOND, Time};
 use crate::syscalls::{Call, Outcome, Stop};
 use crate::volume::Status;
 
 /// The bytes of a `linux_dirent64` before its name.
 const DIR_ENTRY_HEADER_BYTES: usize = 19;
+const HANG_CHECK_INTERVAL: Time = 100 * MILLISECOND;
 
 #[derive(Clone)]
 pub(crate) struct OpenFile {
@@ -66,7 +67,8 @@ impl Kernel {
             return Ok(());
         }
         if hangs_until > self.now {
-            return self.block(Some(hangs_until));
+            // The hang may be ended early.
+            return self.block(Some(hangs_until.min(self.now + HANG_CHECK_INTERVAL)));
         }
         if matches!(call.number, libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_syncfs) {
             call.duration = self.random.u64(..=flush_time);
