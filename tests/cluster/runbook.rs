@@ -235,6 +235,25 @@ async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
 }
 
 #[tokio::test]
+async fn a_mistaken_recovery_does_not_fence_a_working_majority() {
+    let mut cluster = start_healthy(3).await;
+    cluster.node(1).stop();
+    until_fenced(&mut cluster, 1).await;
+    produce(cluster.node(2), "first", &records(100..110));
+    fs::write(cluster.node(1).data_dir.join("first-0/00000000000000000000.log.deleted"), "expired").unwrap();
+    let plan = recover(cluster.node(1), &["--execute"]);
+    assert!(!plan.contains("damaged"), "a deleted segment is no damage: {plan}");
+
+    assert_exits_with(cluster.node(1), "the cluster still works");
+    produce(cluster.node(3), "first", &records(110..120));
+    fs::rename(cluster.node(1).data_dir.join(METADATA_DIR), cluster.root().join("recovered-metadata")).unwrap();
+    cluster.node(1).start();
+    cluster.wait_until_healthy().await;
+    assert_eq!(consume(cluster.node(1), "first"), records(0..120));
+    assert_eq!(cluster.restarts, 0);
+}
+
+#[tokio::test]
 async fn a_restore_drill_never_touches_the_original_cluster() {
     let mut original = start_healthy(3).await;
     let id = original.controller().await;

@@ -68,7 +68,9 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
         if mismatches >= MISMATCHES_MAX {
             return node.fail(divergence_message());
         }
-        if node.is_active_controller(handles) || round.has_active_controller() {
+        let is_working = node.is_active_controller(handles) || round.has_active_controller();
+        node.me.recovery_guard.set_has_controller(is_working);
+        if is_working {
             log_outage_at = Instant::now() + OUTAGE_LOG_DELAY;
         } else if Instant::now() >= log_outage_at {
             log_outage_at = Instant::now() + log_outage(node, &round).await;

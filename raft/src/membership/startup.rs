@@ -37,6 +37,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last
 /// node may be the only one that can reveal that a data directory was restored from a backup.
 const ABSENT_PEER_GRACE: Duration = Duration::from_secs(3);
+/// How long a node waits at its first start after a recovery. It may not know the other nodes, but they poll it every second.
+const WORKING_CLUSTER_WAIT: Duration = Duration::from_secs(3);
 
 /// A node that has been admitted to the quorum and may now start openraft.
 pub(crate) struct AdmittedNode {
@@ -82,12 +84,20 @@ impl Node {
             }
         }
         let was_member = summary.was_member();
+        // A recovery leaves a log that ends with the membership of one voter.
+        let is_just_recovered = self.me.recovery().is_some_and(|recovery| recovery.count > 0)
+            && summary.membership.voter_ids().count() == 1
+            && *summary.membership.log_id() == summary.last_log_id;
         self.set_log_summary(summary);
         let pending = match &stored {
             Some(stored) => self.members_without_secret(config, stored).await?,
             None => NodeIds::new(),
         };
         self.me.secret_rollout.load(pending);
+        if is_just_recovered {
+            self.look_for_working_cluster().await?;
+        }
+        self.me.recovery_guard.confirm();
         let decision = if was_member { BootstrapDecision::HadLog } else { self.decide_bootstrap().await? };
         match (decision, stored) {
             (BootstrapDecision::HadLog, Some(mut stored)) => {
@@ -108,6 +118,19 @@ impl Node {
                 Ok(AdmittedNode { opened, keeps_own_log: initial_voters.is_some(), initial_voters })
             }
         }
+    }
+
+    /// Fails if the cluster that this node was recovered from still has an active controller.
+    async fn look_for_working_cluster(&self) -> Result<(), RaftError> {
+        let deadline = Instant::now() + WORKING_CLUSTER_WAIT;
+        while Instant::now() < deadline {
+            self.poll_peers().await;
+            sleep(POLL_INTERVAL).await;
+            if let Some(reason) = self.me.recovery_guard.objection().cloned() {
+                return Err(RaftError::Mismatch { path: self.dir.clone(), reason });
+            }
+        }
+        Ok(())
     }
 
     async fn open_stored(&self, config: &Arc<QuorumConfig>) -> Result<StoredState, RaftError> {

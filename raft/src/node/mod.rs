@@ -39,6 +39,7 @@ use crate::transport::connection_pool::ConnectionPool;
 use crate::transport::handshake::{MemberIdentity, NodeIdentity};
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus, Reply};
 use crate::transport::raft_transport::TcpTransport;
+use crate::transport::recovery_guard::RecoveryGuard;
 use crate::transport::secret_rollout::SecretRollout;
 use crate::types::{Address, Member, Membership, RaftId};
 
@@ -120,6 +121,7 @@ impl Node {
             peer_check: multi_node.peer_authn,
             role: multi_node.role,
             secret_rollout: SecretRollout::new(),
+            recovery_guard: RecoveryGuard::default(),
             outbound_nonces: Mutex::default(),
             tls: multi_node.tls.map(Arc::new),
         });

@@ -71,6 +71,7 @@ pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) 
     let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
     // A standalone node has no other members, so no peer is exempt from proving the cluster secret.
     node.me.secret_rollout.load(NodeIds::new());
+    node.me.recovery_guard.confirm();
     node.membership_due.notified().await;
     Ok(())
 }

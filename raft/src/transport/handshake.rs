@@ -18,9 +18,10 @@ use tokio::sync::watch;
 
 use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, PROOF, ReceivedFrame};
 use super::message::{CallError, HandshakeRejected};
+use super::recovery_guard::RecoveryGuard;
 use super::secret_rollout::SecretRollout;
 use crate::clock::wall_ms;
-use crate::config::{METADATA_DIR, MemberTls, NodeRole, PeerAuthn};
+use crate::config::{MemberTls, NodeRole, PeerAuthn};
 use crate::error::RaftError;
 use crate::meta_properties::{RecoveryId, random_uuid};
 use crate::mutex::lock;
@@ -68,6 +69,12 @@ pub(crate) struct Hello {
     /// and always in protocol 1.
     #[serde(default)]
     recovery: Option<RecoveryId>,
+    /// Whether the node belongs to a quorum with an active controller.
+    #[serde(default)]
+    pub(super) has_controller: bool,
+    /// Whether the node may still refuse to start because its recovery was a mistake.
+    #[serde(default)]
+    pub(super) may_yield: bool,
     /// Whether the node has `ottla.cluster.secret`. `None` from older releases, which do not support [`CONFIRM`]
     /// either.
     #[serde(default)]
@@ -138,6 +145,7 @@ pub(crate) struct NodeIdentity {
     pub(crate) peer_check: PeerAuthn,
     pub(crate) role: NodeRole,
     pub(crate) secret_rollout: SecretRollout,
+    pub(crate) recovery_guard: RecoveryGuard,
     /// The nonces of the handshakes that this node has started and not finished.
     pub(crate) outbound_nonces: Mutex<BTreeSet<Vec<u8>>>,
     pub(crate) tls: Option<Arc<MemberTls>>,
@@ -246,7 +254,7 @@ impl NodeIdentity {
         if !keys.iter().any(|key| is_valid_proof(&peer_proof, *key, &transcript(LISTENER))) {
             return Err(CallError::HandshakeRejected(self.secret_mismatch(&hello)));
         }
-        self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
+        self.recovery_guard.check(self.recovery(), &hello).map_err(CallError::HandshakeRejected)?;
         Ok(hello)
     }
 
@@ -290,7 +298,7 @@ impl NodeIdentity {
             .map_err(CallError::Unreachable)?;
         // Check that both nodes have been through the same `ottla cluster recover`. Do so only after sending the proof,
         // so that the caller can trust this node's `Hello` and detect a mismatch too.
-        self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
+        self.recovery_guard.check(self.recovery(), &hello).map_err(CallError::HandshakeRejected)?;
         Ok(Some(hello))
     }
 
@@ -320,6 +328,8 @@ impl NodeIdentity {
             metadata_version: MetadataVersion::LATEST,
             instance: Some(self.instance.to_string()),
             recovery,
+            has_controller: self.recovery_guard.has_controller(),
+            may_yield: self.recovery_guard.may_yield(),
             has_secret: Some(self.secret.is_some()),
             role: Some(self.role),
             has_proven_secret: false,
@@ -362,24 +372,6 @@ impl NodeIdentity {
             )));
         }
         Ok(())
-    }
-
-    fn check_recovery(&self, other: &Hello) -> Result<(), HandshakeRejected> {
-        let (Some(own), Some(peer)) = (self.recovery(), other.recovery()) else { return Ok(()) };
-        let (id, address) = (other.node_id, &other.address);
-        if own == peer {
-            Ok(())
-        } else if own.count > peer.count {
-            Err(HandshakeRejected::Unauthenticated(format!(
-                "node {id} at {address} is fenced: it has the metadata from before `ottla cluster recover`"
-            )))
-        } else {
-            Err(HandshakeRejected::Fenced(format!(
-                "this node is fenced: `ottla cluster recover` has restarted the cluster from another directory, and node {id} \
-                 at {address} belongs to the recovered cluster. This node's files are unchanged. To join that cluster, copy \
-                 what you need from the data directory, move {METADATA_DIR} out of it, and start the node again"
-            )))
-        }
     }
 
     fn secret_mismatch(&self, other: &Hello) -> HandshakeRejected {
@@ -473,6 +465,7 @@ mod tests {
             peer_check: PeerAuthn::None,
             role: NodeRole::default(),
             secret_rollout: SecretRollout::new(),
+            recovery_guard: RecoveryGuard::default(),
             outbound_nonces: Mutex::default(),
             tls: None,
         }

@@ -16,6 +16,7 @@ pub(crate) mod peer_positions;
 pub(crate) mod peer_warnings;
 pub(crate) mod pending_handshakes;
 pub(crate) mod raft_transport;
+pub(crate) mod recovery_guard;
 pub(crate) mod secret_rollout;
 pub(crate) mod stream;
 pub(crate) mod voter_list;
