@@ -14,6 +14,7 @@ use super::disasters::OUTAGE_TIME;
 use super::ledger::Read;
 use super::node::Node;
 use super::operator::{insist, note_restore_point};
+use super::plan::PLAIN;
 use super::recovery::persist;
 use super::world::{World, ensure};
 
@@ -69,7 +70,8 @@ pub(super) async fn restore_points(world: &World) {
     sleep(EXPIRY_TIME).await;
     let bootstrap = world.plan.address(FIRST_NODE_ID);
     for (partition, start) in persist(world, "listing offsets", async || start_offsets(&bootstrap).await).await {
-        if start > starts[&partition] {
+        // A deletion that has failed may have reached the backup, and not the next leader.
+        if start > starts[&partition] && !world.ledger().may_be_deleted(&partition, start - 1) {
             simos::fail(&format!("the restored {partition} starts at {start}, and started at {}", starts[&partition]));
         }
     }
@@ -109,6 +111,12 @@ async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Dur
         check(world, &Cluster::connect(&world.plan.address(id), "test").await?, requested_at).await
     })
     .await;
+    // The run does not wait until a wrong setting has removed records.
+    let line = format!("config show --topic {PLAIN} -b {}", world.plan.address(id));
+    let settings = world.command_on(world.machine, &line).await.unwrap_or_default();
+    if settings.lines().any(|line| line.starts_with("retention.") || line.starts_with("cleanup.policy")) {
+        simos::fail(&format!("the restored {PLAIN} has a retention that the original never had: {settings}"));
+    }
     node
 }
 

@@ -147,8 +147,9 @@ fn has_leaderless_damage(node: &Node) -> bool {
 }
 
 fn refuses_to_start(node: &Node) -> bool {
-    // A node whose cluster ID is damaged keeps waiting for its cluster, and logs this remedy.
-    let has_wrong_id = node.last_lines(20).contains("give it an empty data directory");
+    // A node whose cluster ID is damaged keeps waiting for its cluster, and logs this remedy. So do its peers.
+    let has_wrong_id = node.last_lines(20).contains("give it an empty data directory")
+        && !node.process().output().contains(" INFO ready ");
     // A node that had lost all else has used a bare mount point, and an empty disk now hides that.
     let has_hidden_dir =
         node.is_running() && node.process().output().contains("an empty file system is mounted over it");
