@@ -51,6 +51,8 @@ pub(super) struct Fetched {
     pub(super) records: Bytes,
     pub(super) log_start: i64,
     pub(super) high_watermark: i64,
+    /// When the fetch was sent.
+    pub(super) asked_ms: i64,
 }
 
 fn lasting(message: String) -> Obstacle {
@@ -114,9 +116,9 @@ impl PartitionCopy {
     }
 
     /// Notes that the source has answered without any change for this partition.
-    pub(super) fn on_unchanged(&self, now_ms: i64) {
+    pub(super) fn on_unchanged(&self, asked_ms: i64, now_ms: i64) {
         if let Some(position) = self.position.filter(|position| position.is_verified) {
-            lock(&self.led.progress).advance(&self.led.partition, false, position.end_offset, now_ms);
+            lock(&self.led.progress).advance(&self.led.partition, false, position.end_offset, asked_ms, now_ms);
         }
     }
 
@@ -159,7 +161,7 @@ impl PartitionCopy {
         let mut progress = lock(&self.led.progress);
         (progress.source_start, progress.source_epoch) =
             (fetched.log_start, Some(self.leader.epoch).filter(|epoch| *epoch >= 0));
-        progress.advance(&partition, is_empty, end_offset, now_ms);
+        progress.advance(&partition, is_empty, end_offset, fetched.asked_ms, now_ms);
         Ok(())
     }
 
@@ -333,7 +335,7 @@ mod tests {
     /// The base offsets that are accepted from a response with a batch of two offsets at each of `bases`.
     fn accepted(bases: &[i64], high_watermark: i64) -> Option<Vec<i64>> {
         let records = bases.iter().flat_map(|base| BatchBuilder::new(*base).last_offset(base + 1).build()).collect();
-        let fetched = Fetched { records, log_start: 0, high_watermark };
+        let fetched = Fetched { records, log_start: 0, high_watermark, asked_ms: 0 };
         Some(parse(&fetched, 10).ok()?.iter().map(Batch::base_offset).collect())
     }
 

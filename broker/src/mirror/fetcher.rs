@@ -82,6 +82,7 @@ impl Fetcher {
                 sleep_until(retry_at.unwrap_or_else(|| Instant::now() + MAX_WAIT)).await;
                 continue;
             };
+            let asked_ms = self.mirrors.now_ms();
             let response = connection.send_long_poll(&request, version, MAX_WAIT).await;
             let response = response.map_err(|error| self.explain(&connection, &session, &error.to_string()))?;
             self.suspects.pop();
@@ -92,7 +93,7 @@ impl Fetcher {
             let throttle_ms = u64::try_from(response.throttle_time_ms).unwrap_or(0).min(THROTTLE_MAX_MS);
             // A throttled response is empty, whatever the partitions have.
             if throttle_ms == 0 || !response.responses.is_empty() {
-                self.handle(response, &session).await;
+                self.handle(response, &session, asked_ms).await;
             }
             if throttle_ms > 0 {
                 sleep(Duration::from_millis(throttle_ms)).await;
@@ -145,7 +146,7 @@ impl Fetcher {
         message
     }
 
-    async fn handle(&mut self, response: FetchResponse, session: &FetchSession) {
+    async fn handle(&mut self, response: FetchResponse, session: &FetchSession, asked_ms: i64) {
         let (mut received, mut out_of_range) = (Vec::new(), Vec::new());
         let mut is_changed = vec![false; self.copies.len()];
         for topic in response.responses {
@@ -158,7 +159,7 @@ impl Fetcher {
                     ErrorCode::NONE => {
                         let records = data.records.map(Records::into_bytes).unwrap_or_default();
                         let (log_start, high_watermark) = (data.log_start_offset, data.high_watermark);
-                        received.push((number, Fetched { records, log_start, high_watermark }));
+                        received.push((number, Fetched { records, log_start, high_watermark, asked_ms }));
                     }
                     ErrorCode::OFFSET_OUT_OF_RANGE => out_of_range.push(number),
                     code => {
@@ -173,7 +174,7 @@ impl Fetcher {
         session
             .partitions()
             .filter(|number| !is_changed[*number])
-            .for_each(|number| self.copies[number].on_unchanged(now_ms));
+            .for_each(|number| self.copies[number].on_unchanged(asked_ms, now_ms));
         self.append(received).await;
         if !out_of_range.is_empty() {
             out_of_range.sort_unstable();

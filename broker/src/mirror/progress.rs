@@ -31,8 +31,9 @@ pub(super) struct Progress {
     /// When the copy last had everything that the source had, or nothing at all.
     caught_up_ms: i64,
     is_caught_up: bool,
-    answered_ms: i64,
-    /// The longest time between two answers since `caught_up_ms`.
+    /// When the last answered fetch was sent. Its answer may be as old as that, if the network or this node has held it up.
+    asked_ms: i64,
+    /// The longest time from one fetch to the answer to the next, since `caught_up_ms`.
     longest_silence_ms: i64,
     /// The shortest `delete.retention.ms` since then, if the topic has been compacted.
     tombstone_retention_ms: Option<i64>,
@@ -43,7 +44,7 @@ impl Progress {
     pub(super) fn new(partition: &Partition, added_ms: i64, now_ms: i64) -> Progress {
         let known_ms = partition.log().last_write_ms().unwrap_or(0).max(added_ms);
         let caught_up_ms = now_ms.saturating_sub(wall_ms().saturating_sub(known_ms).max(0));
-        let mut progress = Progress { caught_up_ms, answered_ms: caught_up_ms, ..Progress::default() };
+        let mut progress = Progress { caught_up_ms, asked_ms: caught_up_ms, ..Progress::default() };
         progress.note_settings(partition);
         progress
     }
@@ -70,7 +71,7 @@ impl Progress {
     pub(super) fn may_miss_tombstones(&mut self, partition: &Partition, now_ms: i64) -> bool {
         self.note_settings(partition);
         self.tombstone_retention_ms.is_some_and(|retention_ms| {
-            self.longest_silence_ms.max(now_ms - self.answered_ms) > retention_ms.max(SILENCE_MS)
+            self.longest_silence_ms.max(now_ms - self.asked_ms) > retention_ms.max(SILENCE_MS)
                 || now_ms - self.caught_up_ms > retention_ms.max(CATCH_UP_MS)
         })
     }
@@ -82,15 +83,22 @@ impl Progress {
     }
 
     /// Notes an answer that continues the copy, which `was_empty` before it and now ends at `end_offset`.
-    pub(super) fn advance(&mut self, partition: &Partition, was_empty: bool, end_offset: i64, now_ms: i64) {
+    pub(super) fn advance(
+        &mut self,
+        partition: &Partition,
+        was_empty: bool,
+        end_offset: i64,
+        asked_ms: i64,
+        now_ms: i64,
+    ) {
         if self.obstacle.take().is_some_and(|obstacle| obstacle.is_lasting) {
             info!(%partition, "the mirror is copying the partition again");
         }
         (self.is_verified, self.findings.divergence) = (true, None);
-        self.longest_silence_ms = self.longest_silence_ms.max(now_ms - self.answered_ms);
-        (self.answered_ms, self.is_caught_up) = (now_ms, self.source_end.is_some_and(|end| end_offset >= end));
+        self.longest_silence_ms = self.longest_silence_ms.max(now_ms - self.asked_ms);
+        (self.asked_ms, self.is_caught_up) = (asked_ms, self.source_end.is_some_and(|end| end_offset >= end));
         if self.is_caught_up || was_empty {
-            (self.caught_up_ms, self.longest_silence_ms, self.tombstone_retention_ms) = (now_ms, 0, None);
+            (self.caught_up_ms, self.longest_silence_ms, self.tombstone_retention_ms) = (asked_ms, 0, None);
         }
         self.note_settings(partition);
     }
@@ -114,12 +122,36 @@ impl Progress {
 
     /// Whether the source is answering with records that continue the copy.
     pub(super) fn is_copying(&self, now_ms: i64) -> bool {
-        self.is_verified && now_ms - self.answered_ms <= 5 * SILENCE_MS
+        self.is_verified && now_ms - self.asked_ms <= 5 * SILENCE_MS
     }
 
     /// The time since the copy was last known to be complete.
     pub(super) fn lag_ms(&self, now_ms: i64) -> i64 {
-        let is_current = self.is_verified && self.is_caught_up && now_ms - self.answered_ms <= SILENCE_MS;
+        let is_current = self.is_verified && self.is_caught_up && now_ms - self.asked_ms <= SILENCE_MS;
         if is_current { 0 } else { now_ms - self.caught_up_ms }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::partition::fixture::Fixture;
+
+    #[test]
+    fn answer_that_was_held_up_does_not_show_that_the_copy_is_complete() {
+        let fixture = Fixture::new(0);
+        let partition = &fixture.partition;
+        partition.log().set_config(storage::LogConfig {
+            compact: true,
+            delete_retention_ms: 3_000,
+            ..Default::default()
+        });
+        for was_empty in [false, true] {
+            let mut progress = Progress { source_end: Some(7), ..Progress::default() };
+            progress.advance(partition, was_empty, 7, 0, 10_000);
+            assert!(progress.may_miss_tombstones(partition, 10_010));
+            progress.advance(partition, false, 7, 10_000, 10_500);
+            assert!(!progress.may_miss_tombstones(partition, 11_000));
+        }
     }
 }
