@@ -154,6 +154,8 @@ fn pick_targets(world: &World, node: &Node, damage: Damage) -> Vec<PathBuf> {
     match damage {
         Damage::OldCopy | Damage::EmptyDisk if !world.has_replicas() => Vec::new(),
         Damage::OldCopy | Damage::EmptyDisk if world.one_in(3) => dirs,
+        // The first directory has the metadata, which would give the damage away.
+        Damage::OldCopy if world.one_in(2) => dirs.last().cloned().into_iter().collect(),
         Damage::OldCopy | Damage::EmptyDisk => world.pick(&dirs).into_iter().collect(),
         _ => pick_paths(world, node, matches!(damage, Damage::MissingFile | Damage::OldFile)),
     }

@@ -77,7 +77,7 @@ pub(super) async fn restore_points(world: &World) {
     }
 }
 
-/// The oldest restore point, which a sweep is most likely to have harmed, any other, and one that the operator has created.
+/// The oldest restore point, which a sweep is most likely to have harmed, a few others, and one that the operator has created.
 async fn pick_earlier_points(world: &World, url: &str) -> Vec<(String, Duration)> {
     if world.has_lost_objects.get() {
         return Vec::new();
@@ -90,7 +90,7 @@ async fn pick_earlier_points(world: &World, url: &str) -> Vec<(String, Duration)
     if let Some((name, _)) = expired.first().filter(|_| !world.plan.expires_points) {
         simos::fail(&format!("the restore point {name} has expired early: {listing}"));
     }
-    let automatic = listed.first().copied().into_iter().chain(world.pick(&listed));
+    let automatic = listed.first().copied().into_iter().chain((0..3).filter_map(|_| world.pick(&listed)));
     automatic.map(|name| (name.to_owned(), Duration::ZERO)).chain(world.pick(&kept)).collect()
 }
 
@@ -114,8 +114,9 @@ async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Dur
     // The run does not wait until a wrong setting has removed records.
     let line = format!("config show --topic {PLAIN} -b {}", world.plan.address(id));
     let settings = world.command_on(world.machine, &line).await.unwrap_or_default();
-    if settings.lines().any(|line| line.starts_with("retention.") || line.starts_with("cleanup.policy")) {
-        simos::fail(&format!("the restored {PLAIN} has a retention that the original never had: {settings}"));
+    let is_limit = |line: &str| line.starts_with("retention.") && !line.contains(" -1 ");
+    if settings.lines().any(|line| is_limit(line) || line.contains("compact")) {
+        simos::fail(&format!("the restored {PLAIN} would remove records that the original kept: {settings}"));
     }
     node
 }

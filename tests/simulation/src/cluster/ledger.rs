@@ -54,6 +54,8 @@ struct Log {
     /// The operator has tried to delete the records below the first offset, and succeeded below the second.
     deletable_below: i64,
     deleted_below: i64,
+    /// The offset of the last deletion for which each node was in sync.
+    saved_starts: BTreeMap<i32, i64>,
 }
 
 pub(super) struct Ledger {
@@ -178,9 +180,25 @@ impl Ledger {
         log.deleted_below = log.deleted_below.max(offset);
     }
 
+    /// Notes the replicas that were in sync after the last confirmed deletion.
+    pub(super) fn note_saved_start(&mut self, partition: &TopicPartition, isr: &[i32]) {
+        let log = self.log(partition);
+        log.saved_starts.extend(isr.iter().map(|node| (*node, log.deleted_below)));
+    }
+
+    /// Checks that a replica with an intact disk has not forgotten a deletion.
+    pub(super) fn check_saved_start(&self, partition: &TopicPartition, node: i32, start_offset: i64) -> Checked {
+        match self.logs[partition].saved_starts.get(&node).filter(|saved| start_offset < **saved) {
+            Some(saved) => {
+                Err(format!("{partition} starts at {start_offset} on node {node}, which deleted below {saved}"))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// An unclean leader may have missed a deletion. It must still have all records.
     pub(super) fn forget_confirmed_deletions(&mut self) {
-        self.logs.values_mut().for_each(|log| log.deleted_below = 0);
+        self.logs.values_mut().for_each(|log| (log.deleted_below, log.saved_starts) = Default::default());
     }
 
     /// Checks a read from the cluster, and learns from it.

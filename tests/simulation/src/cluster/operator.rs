@@ -8,7 +8,7 @@ use protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
 
-use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue};
+use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue, visitor};
 use super::plan::{EXPIRING, PLAIN, QUEUE, QUIET, TIERED};
 use super::world::{World, ensure};
 use super::{drill, mirror};
@@ -202,7 +202,12 @@ async fn delete_records(world: &World, partition: &TopicPartition) -> Option<()>
     let offset = undeleted.start + world.number(0..(undeleted.end - undeleted.start) as u64 + 1) as i64;
     world.ledger().request_deletion(partition, offset);
     let line = format!("topic purge {} --partition {} --before {offset}", partition.topic, partition.partition);
-    world.command(&line).await.ok().map(|_| world.ledger().confirm_deletion(partition, offset))
+    world.command(&line).await.ok()?;
+    world.ledger().confirm_deletion(partition, offset);
+    if let Some(isr) = visitor::agreed_isr(world, partition).await {
+        world.ledger().note_saved_start(partition, &isr);
+    }
+    Some(())
 }
 
 async fn move_between_dirs(world: &World, partition: &TopicPartition) -> Result<(), ClientError> {

@@ -34,7 +34,12 @@ pub(super) async fn strike(world: &World, cuts_power: bool) {
     };
     // The lagging node may have less than an old copy of the victim's files, or more.
     let early_hold = if world.one_in(2) { crash_early() } else { None };
-    let kind = world.pick(&if world.one_in(2) { Damage::ALL.to_vec() } else { world.plan.damages() });
+    let kind = world.pick(&match world.number(0..3) {
+        // Only several disks can be of different ages.
+        0 if world.plan.log_dirs.len() > 1 => vec![Damage::OldCopy],
+        _ if world.one_in(2) => Damage::ALL.to_vec(),
+        _ => world.plan.damages(),
+    });
     let damage = match (kind, world.node(world.victim.get())) {
         (Some(kind), Some(victim)) if !world.one_in(5) => Some((Pending::prepare(world, &victim, kind).await, victim)),
         _ => None,

@@ -22,7 +22,9 @@ pub(super) fn batch(
         let value_bytes =
             (!is_tombstone).then(|| world.magnitude(if world.one_in(30) { 100_000 } else { 1_000 }) as usize);
         let at = simos::elapsed();
-        let key = at.as_secs() / 3 + world.number(0..KEY_COUNT);
+        let (first_key, is_old) = (at.as_secs() / 3, is_tombstone && world.one_in(2));
+        // No later record hides it if a replica misses the deletion of an old key.
+        let key = first_key.saturating_sub(if is_old { 2 * KEY_COUNT } else { 0 }) + world.number(0..KEY_COUNT);
         let id = world.ledger().send(Sent { partition: partition.clone(), key, value_bytes, transaction, at });
         records.push(OutgoingRecord {
             key: Some(key.to_string().into()),

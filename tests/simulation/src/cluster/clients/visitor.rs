@@ -13,10 +13,11 @@ use super::reader::{self, Fetch};
 use super::writers;
 use crate::cluster::node::Node;
 use crate::cluster::plan::{EXPIRING, QUIET, TRANSACTIONAL};
-use crate::cluster::world::World;
+use crate::cluster::world::{World, ensure};
 
 /// Longer than a failover.
 const VISIT_TIMEOUT: Duration = Duration::from_secs(4);
+const METADATA_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Writes a few batches to each partition that has a leader.
 pub(in crate::cluster) async fn write_everywhere(world: &World) {
@@ -42,6 +43,21 @@ pub(in crate::cluster) async fn write(world: &World, is_wanted: impl Fn(&str) ->
     let _ = timeout(VISIT_TIMEOUT, write).await;
 }
 
+/// The replicas that all running brokers list as in sync. One broker alone may have stale metadata.
+pub(in crate::cluster) async fn agreed_isr(world: &World, partition: &TopicPartition) -> Option<Vec<i32>> {
+    let ask_all = async {
+        let mut agreed: Vec<i32> = world.nodes().iter().map(|node| node.id.into()).collect();
+        for node in world.nodes().iter().filter(|node| node.is_running()) {
+            let cluster = Cluster::connect(&world.plan.address(node.id), "test").await.ok()?;
+            let topic = cluster.topic(&partition.topic).await.ok()?;
+            let isr = &topic.partitions.get(partition.partition as usize)?.isr;
+            agreed.retain(|id| isr.contains(id));
+        }
+        Some(agreed)
+    };
+    timeout(METADATA_TIMEOUT, ask_all).await.ok()?
+}
+
 /// Reads what a node serves of each partition.
 pub(in crate::cluster) async fn read_everywhere(world: &World, node: &Node) {
     let read = async {
@@ -63,7 +79,7 @@ pub(in crate::cluster) async fn read_everywhere(world: &World, node: &Node) {
 }
 
 /// Checks that a node leads no log that ends before `committed_ends`, which date from before its start. A consumer would
-/// reset its position.
+/// reset its position. Also checks that the node has kept its deletions, before a follower reminds it.
 pub(in crate::cluster) async fn check_leader(
     world: &World,
     node: &Node,
@@ -73,7 +89,11 @@ pub(in crate::cluster) async fn check_leader(
         let broker = Connection::connect(&world.plan.address(node.id), "test").await?;
         for (partition, end) in committed_ends.iter().filter(|(partition, _)| *partition.topic != *EXPIRING) {
             let fetch = Fetch { is_leader_only: true, wait_ms: 0, ..Fetch::at(partition, *end) };
-            let code = fetch.send(&broker).await.err().and_then(|error| error.code());
+            let response = fetch.send(&broker).await;
+            if let Some(data) = response.as_ref().ok().filter(|_| !node.is_damaged.get()) {
+                ensure(world.ledger().check_saved_start(partition, node.id.into(), data.log_start_offset));
+            }
+            let code = response.err().and_then(|error| error.code());
             if code == Some(ErrorCode::OFFSET_OUT_OF_RANGE) && !world.ledger().may_be_deleted(partition, *end) {
                 simos::fail(&format!(
                     "node {} leads {partition} without offset {}, which was committed",
