@@ -121,6 +121,7 @@ async fn propose_until_applied(quorum: &Quorum, command: Command) -> Result<Comm
         let proposed = tokio::select! {
             proposed = quorum.propose(command.clone()) => proposed,
             reason = quorum.failed() => return Err(BrokerError::QuorumFailed(reason)),
+            () = quorum.removed() => return Err(BrokerError::Rejected("This node was removed from the cluster.".to_owned())),
         };
         match proposed {
             Err(error @ (ProposeError::NotLeader { .. } | ProposeError::OutcomeUnknown)) => {
