@@ -77,11 +77,10 @@ async fn recover_by_mistake(world: &World, node: &Node) {
     sleep(FAILOVER_TIME).await;
     visitor::write_everywhere(world).await;
     recover(world, node).await;
-    node.failures.set(0);
     drop(hold);
     sleep(FAILOVER_TIME).await;
-    if node.failures.get() == 0 {
-        simos::fail(&format!("node {} runs after a mistaken recovery: {}", node.id, node.last_lines(1)));
+    if !node.take_output().contains("the cluster still works") {
+        simos::fail(&format!("node {} has not refused a mistaken recovery: {}", node.id, node.last_lines(1)));
     }
     let _hold = node.stop().await;
     for dir in world.plan.log_dirs {

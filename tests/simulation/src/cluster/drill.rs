@@ -13,7 +13,7 @@ use super::clients::{commits, reader};
 use super::disasters::OUTAGE_TIME;
 use super::ledger::Read;
 use super::node::Node;
-use super::operator::{insist, note_restore_point};
+use super::operator::{insist, insist_with, note_restore_point};
 use super::plan::PLAIN;
 use super::recovery::persist;
 use super::world::{World, ensure};
@@ -104,21 +104,29 @@ async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Dur
         node.machine.cut_power();
         sleep(Duration::from_millis(250)).await;
     }
-    persist(world, "restoring", async || {
+    let has_plain = persist(world, "restoring", async || {
         if node.failures.get() > 0 {
             simos::fail(&format!("{name} cannot be restored: {}", node.last_lines(1)));
         }
-        check(world, &Cluster::connect(&world.plan.address(id), "test").await?, requested_at).await
+        let cluster = Cluster::connect(&world.plan.address(id), "test").await?;
+        check(world, &cluster, requested_at).await?;
+        Ok(partition_count(&cluster, PLAIN).await? > 0)
     })
     .await;
-    // The run does not wait until a wrong setting has removed records.
+    if has_plain {
+        check_retention(world, id).await;
+    }
+    node
+}
+
+/// A run ends before a wrong setting would remove any record.
+async fn check_retention(world: &World, id: u8) {
     let line = format!("config show --topic {PLAIN} -b {}", world.plan.address(id));
-    let settings = world.command_on(world.machine, &line).await.unwrap_or_default();
+    let settings = insist_with(&line, BACKUP_TIMEOUT, async || world.command_on(world.machine, &line).await).await;
     let is_limit = |line: &str| line.starts_with("retention.") && !line.contains(" -1 ");
     if settings.lines().any(|line| is_limit(line) || line.contains("compact")) {
         simos::fail(&format!("the restored {PLAIN} would remove records that the original kept: {settings}"));
     }
-    node
 }
 
 async fn partition_count(cluster: &Cluster, topic: &str) -> Result<i32, ClientError> {
