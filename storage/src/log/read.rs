@@ -109,7 +109,7 @@ impl PartitionLog {
         range.bytes.is_empty()
             || [first.base_offset, range.next_offset - 1]
                 .iter()
-                .all(|offset| epochs.agrees(*offset, first.leader_epoch))
+                .all(|offset| epochs.agrees(&(*offset..range.next_offset), first.leader_epoch))
     }
 
     fn read_with(
@@ -223,7 +223,7 @@ impl PartitionLog {
     fn cut_at_wrong_epoch(&self, bytes: Bytes) -> Result<Bytes, StorageError> {
         let (epochs, mut position) = (lock(&self.epochs), 0);
         for batch in batches(&bytes).map_while(Result::ok) {
-            if !epochs.agrees(batch.base_offset(), batch.partition_leader_epoch()) {
+            if !epochs.agrees(&(batch.base_offset()..batch.next_offset()), batch.partition_leader_epoch()) {
                 drop(epochs);
                 // Not every disagreement is damage, and the scrubber knows the exception.
                 return match self.find_damage_at(batch.base_offset())? {

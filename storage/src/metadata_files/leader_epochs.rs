@@ -1,5 +1,6 @@
 //! `leader-epoch-checkpoint`: the first offset of each leader epoch (KIP-101).
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::checkpoint::{read_rows, write_rows, write_rows_without_dir_sync};
@@ -133,9 +134,16 @@ impl LeaderEpochs {
         Some(self.entries[index].0)
     }
 
-    /// Whether `offset` was written in `epoch`, as far as that is known.
-    pub(crate) fn agrees(&self, offset: i64, epoch: i32) -> bool {
-        self.epoch_for_offset(offset).is_none_or(|recorded| recorded == epoch)
+    /// Returns the leader epoch in which the batch with `offsets` was written. The first epoch starts at the log start
+    /// offset, which may lie inside a batch that readers still get whole.
+    pub(crate) fn epoch_for_batch(&self, offsets: &Range<i64>) -> Option<i32> {
+        let first = || self.entries.first().filter(|(_, start)| offsets.contains(start)).map(|(epoch, _)| *epoch);
+        self.epoch_for_offset(offsets.start).or_else(first)
+    }
+
+    /// Whether the batch with `offsets` was written in `epoch`, as far as that is known.
+    pub(crate) fn agrees(&self, offsets: &Range<i64>, epoch: i32) -> bool {
+        self.epoch_for_batch(offsets).is_none_or(|recorded| recorded == epoch)
     }
 
     /// Returns the largest epoch not above `epoch` and its end offset. An epoch older than all known epochs ends at

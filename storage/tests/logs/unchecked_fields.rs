@@ -338,3 +338,23 @@ fn truncation_does_not_index_an_impossible_base_offset() {
         assert_eq!(fixture.log.log_end_offset(), 2 * BATCHES as i64);
     }
 }
+
+#[test]
+fn the_epoch_of_a_batch_that_contains_the_log_start_offset_is_checked() {
+    for (value_bytes, batch) in [10, 20_000].into_iter().flat_map(|bytes| [0, 3, 4, 6].map(|batch| (bytes, batch))) {
+        let (fixture, start) = (Fixture::new(value_bytes, false), 2 * batch as i64 + 1);
+        let (segment, position) = fixture.locate(batch);
+        fixture.log.advance_log_start_offset(start, 1_000).unwrap();
+        for bit in 0..3 {
+            let (log, case) = (&fixture.log, format!("{value_bytes} bytes, batch {batch}, bit {bit}"));
+            flip_bit(&segment, position + 15, bit);
+            for read in [log.read(start, 1, i64::MAX, true), log.read_zero_copy(start, 1 << 20, i64::MAX, true)] {
+                assert!(matches!(read, Err(ReadError::Storage(StorageError::Corrupt { .. }))), "{case}");
+            }
+            let found: Vec<_> = scrub(log).into_iter().map(|damage| damage.offsets.end).collect();
+            assert_eq!(found, [start + 1], "{case}");
+            flip_bit(&segment, position + 15, bit);
+            assert_eq!((scrub(log), log.damage()), (Vec::new(), Vec::new()), "{case}");
+        }
+    }
+}

@@ -184,7 +184,7 @@ impl<'a> Verifier<'a> {
             let (expected, limit) = (self.expected_offset, self.bounds.offsets.end);
             return Some(format!("a batch has base offset {start}, but must lie between {expected} and {limit}"));
         }
-        let recorded = self.epochs.epoch_for_offset(start).filter(|recorded| batch.epoch > *recorded)?;
+        let recorded = self.epochs.epoch_for_batch(&batch.offsets).filter(|recorded| batch.epoch > *recorded)?;
         Some(format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
     }
 
@@ -209,7 +209,7 @@ impl<'a> Verifier<'a> {
     /// low batch between normal ones is corrupt. A run of low batches is legitimate: a broker writes them after its
     /// metadata was restored from an older copy.
     fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
-        let is_low = self.epochs.epoch_for_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
+        let is_low = self.epochs.epoch_for_batch(&batch.offsets).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();
         let consecutive_low_epochs = match &before {
             _ if !is_low => 0,
