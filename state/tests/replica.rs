@@ -458,6 +458,23 @@ fn out_of_range_never_refetches_the_whole_log() {
     }
 }
 
+#[test]
+fn follower_outside_the_isr_starts_anew_if_its_last_epoch_was_deleted() {
+    let mut leader = leader(&[1, 2]);
+    leader.on_log_changed(1, LogRange { start: 4, ..log(10) });
+    let mut decide = |broker_id, offset| {
+        let fetch = FollowerFetch { last_epoch: EPOCH - 1, ..fetch(broker_id, offset) };
+        leader.on_fetch(2, &fetch, |epoch| EpochEnd { epoch, end: offset })
+    };
+    assert_eq!(decide(3, 4), FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE));
+    assert_eq!(decide(3, 5), FetchDecision::Read, "the leader has a record of that epoch");
+    assert_eq!(decide(2, 4), FetchDecision::Read, "nothing was committed without this follower");
+
+    let old = LogRange { last_epoch: EPOCH - 1, ..log(4) };
+    let response = LeaderResponse::OutOfRange { log_start: 4, log_end: 10 };
+    assert_eq!(handle_response(&mut PartitionFollower::new(EPOCH, 0), old, old, response), FollowerStep::ResetTo(4));
+}
+
 /// A leader whose live follower, broker 3, left the ISR at 2 ms without the leader proposing it.
 fn leader_after_follower_left_isr() -> PartitionLeader {
     let mut leader = leader(&[1, 2, 3]);

@@ -168,6 +168,12 @@ impl PartitionFollower {
             }
             LeaderResponse::OutOfRange { log_end, .. } if log_end < log.end => self.truncate(log_end, log),
             LeaderResponse::OutOfRange { log_start, .. } if log_start > log.end => FollowerStep::ResetTo(log_start),
+            // The leader has deleted the epochs that would show whether this log has diverged.
+            LeaderResponse::OutOfRange { log_start, .. }
+                if log_start == log.end && (0..self.leader_epoch).contains(&log.last_epoch) =>
+            {
+                FollowerStep::ResetTo(log_start)
+            }
             LeaderResponse::OutOfRange { .. } => FollowerStep::Nothing,
         }
     }

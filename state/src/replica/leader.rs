@@ -201,7 +201,8 @@ impl PartitionLeader {
             return FetchDecision::Rejected(error);
         }
         let id = fetch.replica.broker_id;
-        let is_stuck_outside_isr = !self.assignment.isr.contains(&id) && self.is_repeated_fetch(fetch);
+        let is_outside_isr = !self.assignment.isr.contains(&id);
+        let is_stuck_outside_isr = is_outside_isr && self.is_repeated_fetch(fetch);
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == id)
         else {
             // The fetching broker is not a known replica, so the leader or the follower has stale metadata.
@@ -219,6 +220,12 @@ impl PartitionLeader {
             let local_epoch_end = end_of_epoch(fetch.last_epoch);
             if local_epoch_end.epoch < fetch.last_epoch || local_epoch_end.end < fetch.offset {
                 return FetchDecision::Diverging(local_epoch_end);
+            }
+            // The epochs below the log start offset are gone, so nothing shows whether the follower's last records were ever
+            // committed. If not, its producer state would take their retries for duplicates, so it must start anew.
+            let is_unknown = local_epoch_end.end <= self.log.start && fetch.last_epoch < self.assignment.leader_epoch;
+            if is_unknown && is_outside_isr {
+                return FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
             }
         } else if fetch.offset > self.log.end {
             return FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);

@@ -160,7 +160,7 @@ impl Partition {
             FollowerStep::ResetTo(offset) if offset >= log.start => {
                 match batches.is_empty() {
                     true => {
-                        info!(partition = %self, offset, end = log.end, "log truncated fully: it ends before the leader's log start offset")
+                        info!(partition = %self, offset, end = log.end, "log truncated fully: it ends at or before the leader's log start offset")
                     }
                     false => {
                         info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage")

@@ -113,9 +113,13 @@ impl TestCluster {
     pub(in crate::partition) async fn append(&self, broker: i32, value: &str) -> AppendOutcome {
         let mut builder = BatchBuilder::new(0);
         builder.append(crate::clock::wall_ms(), None, Some(value.as_bytes()), &[]);
+        self.append_batch(broker, builder.build().freeze()).await
+    }
+
+    async fn append_batch(&self, broker: i32, batch: Bytes) -> AppendOutcome {
         let partition = self.nodes[&broker].partitions.leader_by_name(TOPIC, 0);
         let partition = partition.map_err(|_| crate::error::AppendRejection::Log(storage::AppendError::NotLeader))?;
-        let job = AppendJob::new(partition, builder.build().into(), ResponseIndex::default());
+        let job = AppendJob::new(partition, batch, ResponseIndex::default());
         let job = append_batches(vec![job], true).await.remove(0);
         job.result.unwrap().map(|(_, receiver)| receiver.expect("the append waits for replication"))
     }
@@ -266,6 +270,57 @@ async fn deposed_leader_fails_waiters_and_truncates_unreplicated_records() {
     brokers.replicate_until_converged().await;
     let expected = [(0, "a".to_owned()), (1, "b".to_owned())];
     (1..=BROKERS).for_each(|id| assert_eq!(brokers.values(id), expected, "broker {id}"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deposed_leader_forgets_a_diverged_batch_below_the_new_log_start() {
+    let retried = || {
+        let mut batch = BatchBuilder::new(0).producer(7, 0, 0);
+        batch.append(crate::clock::wall_ms(), None, Some(b"retried"), &[]);
+        batch.build().freeze()
+    };
+    // The deposed leader's log ends at the new log start offset, or beyond it.
+    for tail in [&[][..], &["lost"]] {
+        let mut brokers = TestCluster::start(&[KAFKA_DURABILITY, MIN_ISR_2]);
+        assert_eq!(append_and_replicate(&mut brokers, 1, "a").await, Ok(()));
+        let _lost = brokers.append_batch(1, retried()).await.unwrap();
+        for value in tail {
+            let _lost = brokers.append(1, value).await.unwrap();
+        }
+        let old_leader = brokers.nodes[&1].incarnation;
+        brokers.apply(&Command::FenceBroker(old_leader));
+        let _deleted = brokers.append(2, "b").await.unwrap();
+        brokers.fetch(3).await;
+        brokers.fetch(3).await;
+        assert_eq!(brokers.partition(2).delete_records(2, Trim::Request).unwrap(), 2);
+        brokers.apply(&Command::UnfenceBroker(old_leader));
+        brokers.replicate_until_converged().await;
+
+        let partitions = vec![PartitionId { topic_id: brokers.topic_id, partition: 0 }];
+        assert_eq!(brokers.apply(&Command::ElectLeaders { kind: ElectionKind::Preferred, partitions }), [Ok(())]);
+        let committed = brokers.append_batch(1, retried()).await.unwrap();
+        brokers.replicate_until_converged().await;
+        assert_eq!(timeout(DEADLINE, committed).await.unwrap(), Ok(Ok(())));
+        (1..=BROKERS).for_each(|id| assert_eq!(brokers.values(id), [(2, "retried".to_owned())], "broker {id}"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deposed_leader_rejoins_if_the_new_log_starts_inside_a_batch() {
+    let mut brokers = TestCluster::start(&[KAFKA_DURABILITY, MIN_ISR_2]);
+    brokers.replicate_until_converged().await;
+    let _lost = brokers.append(1, "lost").await.unwrap();
+    let old_leader = brokers.nodes[&1].incarnation;
+    brokers.apply(&Command::FenceBroker(old_leader));
+    let mut batch = BatchBuilder::new(0);
+    [b"a", b"b"].iter().for_each(|value| batch.append(crate::clock::wall_ms(), None, Some(&value[..]), &[]));
+    let _committed = brokers.append_batch(2, batch.build().freeze()).await.unwrap();
+    brokers.fetch(3).await;
+    brokers.fetch(3).await;
+    assert_eq!(brokers.partition(2).delete_records(1, Trim::Request).unwrap(), 1);
+    brokers.apply(&Command::UnfenceBroker(old_leader));
+    brokers.replicate_until_converged().await;
+    assert_eq!(brokers.values(1).pop(), Some((1, "b".to_owned())));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -328,6 +328,12 @@ impl Partition {
             FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH) if fetch.leader_epoch < 0 => {
                 FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
+            // ListOffsets would name the start of tiered storage, and not that of the local log.
+            FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE)
+                if fetch.offset <= self.log().log_start_offset() && self.tier().is_some() =>
+            {
+                FetchDecision::Rejected(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE)
+            }
             decision => decision,
         }
     }
