@@ -235,6 +235,38 @@ async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
 }
 
 #[tokio::test]
+async fn records_that_a_recovered_node_knows_nothing_of_are_kept() {
+    let mut cluster = start_healthy(3).await;
+    let bootstrap = cluster.node(3).client_address();
+    let tool = |line: &str| ottla(&line.split(' ').chain(["--bootstrap-server", &bootstrap]).collect::<Vec<_>>(), "");
+    tool("kafka-topics --create --topic moved --replica-assignment 2");
+    produce(cluster.node(1), "moved", &records(0..100));
+    cluster.node(1).stop();
+    until_fenced(&mut cluster, 1).await;
+    let plan = cluster.root().join("plan.json");
+    fs::write(&plan, r#"{"version":1,"partitions":[{"topic":"moved","partition":0,"replicas":[3]}]}"#).unwrap();
+    tool(&format!("kafka-reassign-partitions --execute --reassignment-json-file {}", plan.display()));
+    let has_moved = async |cluster: &Supervisor| match cluster.nodes[&2].data_dir.join("moved-0").exists() {
+        true => Err("node 2 still has it".to_owned()),
+        false => Ok(()),
+    };
+    cluster.wait_until("the partition has moved", has_moved).await;
+    // No checkpoint shows that this record is committed.
+    produce(cluster.node(3), "first", "unknown to node 1\n");
+    cluster.kill_all();
+
+    recover(cluster.node(1), &["--execute"]);
+    [2, 3].into_iter().for_each(|id| fs::remove_dir_all(cluster.node(id).data_dir.join(METADATA_DIR)).unwrap());
+    cluster.start_all();
+    cluster.wait_until_healthy().await;
+    for (id, prefix, suffix) in [(2, "first-0", "-truncated"), (3, "first-0", "-truncated"), (3, "moved-0", "-stray")] {
+        let entries = fs::read_dir(&cluster.node(id).data_dir).unwrap();
+        let names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        assert!(names.iter().any(|name| name.starts_with(prefix) && name.ends_with(suffix)), "node {id}: {names:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_mistaken_recovery_does_not_fence_a_working_majority() {
     let mut cluster = start_healthy(3).await;
     cluster.node(1).stop();

@@ -10,6 +10,7 @@ use state::cluster::{Image, PartitionBackup};
 use state::replica::PartitionFollower;
 use storage::removal::permit;
 use storage::{Deletion, LogConfig, PartitionLog, StorageError};
+use tracing::info;
 
 use crate::clock::wall_ms;
 use crate::partition::Partition;
@@ -92,8 +93,14 @@ impl Partition {
         let (log, high_watermark) = (self.log(), self.high_watermark());
         let (is_follower, may_be_unclean) = (!self.is_leader(), follower.may_follow_unclean_leader());
         permit(self, Deletion::Diverged { from: offset, high_watermark, is_follower, may_be_unclean })?;
-        if offset < high_watermark {
+        // A follower's high watermark lags, most of all after a crash, so it does not show what was committed.
+        if offset < high_watermark || follower.has_missed_unclean_election(log.last_epoch()) {
             self.save_committed_tail(offset);
+        } else {
+            let end = log.log_end_offset();
+            info!(partition = %self, offset, end, "log truncated: uncommitted records diverged from the leader's log");
+        }
+        if offset < high_watermark {
             self.lower_high_watermark(offset);
         }
         if offset < log.log_start_offset() { log.reset_to(offset) } else { log.truncate_to(offset) }

@@ -29,6 +29,12 @@ pub enum RecoveryOutcome {
 }
 
 impl PartitionState {
+    /// Whether a broker that holds no replica may still have the only copy of some records. A recovery may have lost the
+    /// reassignment to it, and an unclean election may have passed over its log.
+    pub fn may_have_records_elsewhere(&self) -> bool {
+        self.leader_epoch >= LEADER_EPOCH_GAP || self.unclean_epoch.is_some()
+    }
+
     /// Whether `broker_id` is the only broker that can have committed records: any other replicas are still being added
     /// by a reassignment.
     pub fn is_sole_replica(&self, broker_id: i32) -> bool {

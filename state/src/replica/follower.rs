@@ -110,6 +110,13 @@ impl PartitionFollower {
         matches!(self.guard, TruncationGuard::Off | TruncationGuard::Committed { unclean_epoch: Some(_) })
     }
 
+    /// Whether an unclean election has taken place since the last record of a log was written in `last_epoch`. An epoch
+    /// above the current one can only come from corruption, so it does not count as later.
+    pub fn has_missed_unclean_election(&self, last_epoch: i32) -> bool {
+        let TruncationGuard::Committed { unclean_epoch: Some(epoch) } = self.guard else { return false };
+        !(epoch..=self.leader_epoch).contains(&last_epoch)
+    }
+
     /// Caps the high watermark at `log_end`. Call it before appending records that did not come from the leader. Such
     /// records count as committed only after the leader has accepted a fetch at an offset beyond them.
     pub fn limit_high_watermark(&mut self, log_end: i64) {
@@ -181,12 +188,9 @@ impl PartitionFollower {
     /// Decides what to do when the leader lacks the records from `offset` on: truncate them, or report to the
     /// controller if the `TruncationGuard` protects them.
     fn truncate(&mut self, offset: i64, log: LogRange) -> FollowerStep {
-        // Tests whether the log's last record was written in or after `epoch`. A last epoch above the current leader
-        // epoch can only come from corruption, so it does not count.
-        let is_after = |epoch: i32| (epoch..=self.leader_epoch).contains(&log.last_epoch);
         let protected_end = match self.guard {
             TruncationGuard::Off => 0,
-            TruncationGuard::Committed { unclean_epoch: Some(epoch) } if !is_after(epoch) => 0,
+            TruncationGuard::Committed { .. } if self.has_missed_unclean_election(log.last_epoch) => 0,
             TruncationGuard::Committed { .. } => self.high_watermark(log),
             TruncationGuard::All => log.end,
         };

@@ -17,9 +17,9 @@ use crate::{Deletion, removal};
 
 pub(super) const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
-/// The warning that is logged at each start while there are partition directories that belong to no topic.
-const STRAYS_WARNING: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
-     need its records";
+/// The warning that is logged at each start while there are stray directories.
+const STRAYS_WARNING: &str = "found stray partition directories that are no replicas of this broker; move or remove each -stray directory if \
+     you do not need its records";
 /// The maximum file name length on common file systems.
 const NAME_MAX_BYTES: usize = 255;
 

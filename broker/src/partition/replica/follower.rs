@@ -169,12 +169,6 @@ impl Partition {
                 self.skip_to(offset, &batches)?;
             }
             FollowerStep::TruncateTo(offset) | FollowerStep::ResetTo(offset) => {
-                if offset >= self.high_watermark() {
-                    info!(
-                        partition = %self, offset, end = log.end,
-                        "log truncated: uncommitted records diverged from the leader's log"
-                    );
-                }
                 self.truncate_diverged(offset, follower)?;
             }
         }
@@ -185,12 +179,13 @@ impl Partition {
     /// unclean election. A failure is only logged, because a full disk must not keep the replica out of the ISR.
     pub(in crate::partition) fn save_committed_tail(&self, offset: i64) {
         let high_watermark = self.high_watermark();
+        let records = if offset < high_watermark { "committed records" } else { "records that may be committed" };
         match self.log().copy_tail(offset) {
             Ok(copy) => {
-                error!(partition = %self, offset, high_watermark, copy = %copy.display(), "truncating committed records after an unclean leader election; a copy of them is kept")
+                error!(partition = %self, offset, high_watermark, copy = %copy.display(), "truncating {records} after an unclean leader election; a copy of them is kept")
             }
             Err(error) => {
-                error!(partition = %self, offset, high_watermark, %error, "truncating committed records after an unclean leader election; no copy of them could be written")
+                error!(partition = %self, offset, high_watermark, %error, "truncating {records} after an unclean leader election; no copy of them could be written")
             }
         }
     }
