@@ -300,7 +300,7 @@ impl LogDir {
         if stored_topic_id != Some(topic_id) {
             // The directory is missing or does not have this topic's ID, so this topic has no records here yet. Any
             // checkpoints belong to an earlier topic with the same name.
-            self.move_foreign_dir(partition, &dir, stored_topic_id.is_some())?;
+            self.move_foreign_dir(partition, &dir, stored_topic_id)?;
         } else if !self.clean && self.shared.checkpoints.recovery_point_and_log_start(partition).0 == 0 {
             // The log has no recovery point, so `partition.metadata` may not be durable: the previous process may have
             // been killed before flushing it, or the flush may have failed.

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use protocol::Uuid;
 use tracing::warn;
 
 use super::LogDir;
@@ -24,14 +25,14 @@ const STRAYS_WARNING: &str = "found stray partition directories that are no repl
 const NAME_MAX_BYTES: usize = 255;
 
 impl LogDir {
-    /// Renames an existing partition directory that does not belong to the topic being opened. A directory with another
-    /// topic ID is marked for deletion, because a name can be reused only after its topic was deleted. A directory with
-    /// records but no topic ID is kept as a stray directory.
+    /// Renames an existing partition directory that does not belong to the topic being opened. If the inventory lists it,
+    /// it is marked for deletion, because a name can be reused only after its topic was deleted. Any other directory with
+    /// records is kept as a stray: it has no topic ID, or an operator has put it there.
     pub(super) fn move_foreign_dir(
         &self,
         partition: &TopicPartition,
         dir: &Path,
-        has_topic_id: bool,
+        stored_topic_id: Option<Uuid>,
     ) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         match disk.list(dir) {
@@ -42,7 +43,9 @@ impl LogDir {
             }
             Err(error) => return Err(StorageError::io("list", dir)(error)),
         }
-        let stray = Deletion::Stray { may_have_records: may_have_records(disk, dir), is_name_reused: has_topic_id };
+        let is_name_reused =
+            self.shared.inventory.get(partition).is_some_and(|entry| Some(entry.topic_id) == stored_topic_id);
+        let stray = Deletion::Stray { may_have_records: may_have_records(disk, dir), is_name_reused };
         let suffix = if stray.is_safe() { DELETE_SUFFIX } else { STRAY_SUFFIX };
         let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
         self.shared.inventory.mark_removed(disk, partition);

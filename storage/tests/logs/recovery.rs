@@ -299,6 +299,19 @@ fn directory_with_another_topic_id_is_moved_aside() {
 }
 
 #[test]
+fn stray_that_an_operator_renames_back_survives_a_new_topic_of_that_name() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    populate_log(&disk, path.path());
+    let (dir, segments) = (open_dir(&disk, path.path()), files(path.path(), ".log"));
+    fs::rename(dir.set_aside(&partition(0)).unwrap().unwrap(), path.path().join("orders-0")).unwrap();
+    dir.open_log(&partition(0), topic_id(2), config()).unwrap();
+    dir.remove_all_deleted().unwrap();
+    let mut paths = fs::read_dir(path.path()).unwrap().map(|entry| entry.unwrap().path());
+    let stray = paths.find(|path| path.to_string_lossy().ends_with("-stray")).unwrap();
+    assert!(!segments.is_empty() && segments.iter().all(|segment| stray.join(segment.file_name().unwrap()).exists()));
+}
+
+#[test]
 fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     populate_log(&disk, path.path());
