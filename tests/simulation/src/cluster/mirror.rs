@@ -16,7 +16,7 @@ use super::faults::await_busy_moment;
 use super::node::Node;
 use super::operator::insist_with;
 use super::plan::PLAIN;
-use super::recovery::{HEALING_TIMEOUT, persist, require};
+use super::recovery::{HEALING_TIMEOUT, NO_RECORDS_LEFT, UNCLEAN_ELECTION, persist, require};
 use super::world::{World, ensure};
 
 const FIRST_NODE_ID: u8 = 110;
@@ -117,7 +117,12 @@ pub(super) async fn heal_and_check(world: &World) {
         return;
     }
     persist(world, "mirroring", async || {
-        let cluster = connect_if_healthy(world).await?;
+        let cluster = connect_if_healthy(world).await;
+        let is_refused = |node: &Rc<Node>| node.process().output().contains(NO_RECORDS_LEFT);
+        if cluster.is_err() && world.mirror.nodes().iter().any(is_refused) {
+            let _ = command(world, UNCLEAN_ELECTION).await;
+        }
+        let cluster = cluster?;
         let describe = Action { name: NAME.to_owned(), verb: Verb::Describe };
         let status = describe.send(&*cluster.any().await?).await?.remove(0);
         apply_remedies(world, &status).await?;

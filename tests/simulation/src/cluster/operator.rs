@@ -9,7 +9,7 @@ use protocol::messages::alter_replica_log_dirs::{
 };
 
 use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue, visitor};
-use super::plan::{EXPIRING, PLAIN, QUEUE, QUIET, TIERED};
+use super::plan::{EXPIRING, PLAIN, QUEUE, QUIET, TIERED, TRANSACTIONAL};
 use super::world::{World, ensure};
 use super::{drill, mirror};
 
@@ -130,7 +130,7 @@ pub(super) async fn act_once(world: &World) -> Option<()> {
         }
         Action::ChangeSetting => change_settings(world, topic).await?,
         Action::DeleteRecords => {
-            let topic = if [PLAIN, EXPIRING, TIERED].contains(&topic) { topic } else { QUIET };
+            let topic = if [PLAIN, EXPIRING, TIERED, TRANSACTIONAL].contains(&topic) { topic } else { QUIET };
             let partitions = world.ledger().partitions(topic);
             for partition in partitions {
                 delete_records(world, &partition).await?;
@@ -199,7 +199,10 @@ pub(super) fn note_restore_point(world: &World, output: &str, requested_at: Dura
 
 async fn delete_records(world: &World, partition: &TopicPartition) -> Option<()> {
     let undeleted = world.ledger().undeleted_offsets(partition);
-    let offset = undeleted.start + world.number(0..(undeleted.end - undeleted.start) as u64 + 1) as i64;
+    let choices = (undeleted.end - undeleted.start) as u64 + 1;
+    // The replicas differ near the end.
+    let offset =
+        undeleted.end - if world.one_in(2) { world.magnitude(choices) } else { world.number(0..choices) } as i64;
     world.ledger().request_deletion(partition, offset);
     let line = format!("topic purge {} --partition {} --before {offset}", partition.topic, partition.partition);
     world.command(&line).await.ok()?;

@@ -16,6 +16,9 @@ use super::world::{World, ensure};
 use super::{drill, mirror};
 
 pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
+/// Why the controller elects no leader for an empty partition whose last in-sync replica has lost its disk, and the remedy.
+pub(super) const NO_RECORDS_LEFT: &str = "a replica lost its data, and no other replica has any records";
+pub(super) const UNCLEAN_ELECTION: &str = "kafka-leader-election --election-type unclean --all-topic-partitions";
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for a pass of the scrubber and the repairs that it causes.
@@ -133,8 +136,8 @@ async fn resolve_refused_elections(world: &World) {
     // The other replicas may have lost records too, as after a torn write or a failed flush. The controller cannot know that
     // they have all that was committed. The checks that follow do.
     let is_victim_best = is_logged(&format!("the most complete log, on broker {}, is damaged", world.victim.get()));
-    if is_victim_best || is_logged("a replica lost its data, and no other replica has any records") {
-        let _ = world.command("kafka-leader-election --election-type unclean --all-topic-partitions").await;
+    if is_victim_best || is_logged(NO_RECORDS_LEFT) {
+        let _ = world.command(UNCLEAN_ELECTION).await;
     }
 }
 
