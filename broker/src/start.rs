@@ -185,6 +185,7 @@ pub(crate) async fn start_cancellable(
     tokio::select! {
         biased;
         restored = restore::finish(&broker, &health) => restored?,
+        error = startup_error(broker.cluster(), session.as_ref()) => return Err(error),
         () = reject_connections(&listeners) => return Err(BrokerError::StartupCancelled),
         () = cancelled => return Err(BrokerError::StartupCancelled),
     }
@@ -344,15 +345,43 @@ async fn join_cluster(
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
         spawn_cluster_tasks(&broker, &cluster, stopped);
-        health.set_blocked_on("the active controller to unfence this broker".to_owned());
-        session.unfence(&cluster).await;
-        cluster.publish_min_isr().await;
-        if is_new {
-            health.set_blocked_on("the other brokers of the cluster to register for the first time".to_owned());
-            cluster.wait_for_brokers().await;
+        let serving = async {
+            health.set_blocked_on("the active controller to unfence this broker".to_owned());
+            session.unfence(&cluster).await;
+            cluster.publish_min_isr().await;
+            if is_new {
+                health.set_blocked_on("the other brokers of the cluster to register for the first time".to_owned());
+                cluster.wait_for_brokers().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = serving => {}
+            error = startup_error(&cluster, Some(session)) => return Err(error),
         }
     }
     Ok(JoinedBroker { broker, session, stop, kafka_handler })
+}
+
+async fn fatal_error(cluster: &Cluster, session: Option<&ControllerSession>) -> BrokerError {
+    let rejected = async {
+        match session {
+            Some(session) => session.exit_reason().await,
+            None => cluster.standalone_fenced().await,
+        }
+    };
+    tokio::select! {
+        reason = cluster.quorum().failed() => BrokerError::QuorumFailed(reason),
+        reason = rejected => BrokerError::Rejected(reason),
+    }
+}
+
+/// Resolves once a starting node can no longer get the metadata that it waits for.
+async fn startup_error(cluster: &Cluster, session: Option<&ControllerSession>) -> BrokerError {
+    tokio::select! {
+        error = fatal_error(cluster, session) => error,
+        () = cluster.quorum().removed() => registration::removed_error(),
+    }
 }
 
 /// Starts the background tasks that only a broker of a multi-node cluster needs.
@@ -490,17 +519,7 @@ impl RunningBroker {
 
     /// Resolves on a fatal error. The process must then exit and be restarted.
     pub async fn failed(&self) -> BrokerError {
-        let quorum = self.broker.cluster().quorum();
-        let rejected = async {
-            match &self.session {
-                Some(session) => session.exit_reason().await,
-                None => self.broker.cluster().standalone_fenced().await,
-            }
-        };
-        tokio::select! {
-            reason = quorum.failed() => BrokerError::QuorumFailed(reason),
-            reason = rejected => BrokerError::Rejected(reason),
-        }
+        fatal_error(self.broker.cluster(), self.session.as_ref()).await
     }
 
     /// Transfers leadership, stops serving, flushes all logs and marks the directory as cleanly shut down.

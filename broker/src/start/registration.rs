@@ -121,7 +121,7 @@ async fn propose_until_applied(quorum: &Quorum, command: Command) -> Result<Comm
         let proposed = tokio::select! {
             proposed = quorum.propose(command.clone()) => proposed,
             reason = quorum.failed() => return Err(BrokerError::QuorumFailed(reason)),
-            () = quorum.removed() => return Err(BrokerError::Rejected("This node was removed from the cluster.".to_owned())),
+            () = quorum.removed() => return Err(removed_error()),
         };
         match proposed {
             Err(error @ (ProposeError::NotLeader { .. } | ProposeError::OutcomeUnknown)) => {
@@ -131,6 +131,10 @@ async fn propose_until_applied(quorum: &Quorum, command: Command) -> Result<Comm
             proposed => return proposed.map_err(|error| BrokerError::QuorumFailed(error.to_string())),
         }
     }
+}
+
+pub(super) fn removed_error() -> BrokerError {
+    BrokerError::Rejected("This node was removed from the cluster.".to_owned())
 }
 
 /// Returns the marker to update after the registration, unless this is the broker's first.
