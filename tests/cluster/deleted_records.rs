@@ -83,6 +83,19 @@ async fn leader_that_lost_its_checkpoint_repeats_the_deletion() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_lost_its_checkpoint_needs_only_one_witness_of_a_deletion_that_it_took_part_in() {
+    let (mut nodes, end) = start_with_records().await;
+    nodes.node(2).stop();
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
+    nodes.kill_all();
+    std::fs::remove_file(nodes.node(1).data_dir.join("log-start-offset-checkpoint")).unwrap();
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
     let settings = [
         "log.cleanup.policy=compact",

@@ -3,7 +3,8 @@
 //! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset, and
 //! no other joins the ISR without it. A replica that was out of sync can still win an election against one of those, if
 //! their logs end at the same offset. It then adopts the log start offset from that replica. A replica that was in sync but
-//! has lost its checkpoint adopts an offset only if two others have it, so that what one trimmed on its own does not spread.
+//! has lost its checkpoint adopts an offset only if two others have it, or one and its own leader epochs, so that what one trimmed
+//! on its own does not spread.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -96,7 +97,9 @@ impl Partition {
                 && (self.log().log_start_offset() + 1..=missed.end_offset).contains(&log_start)
                 && !self.is_tiering_enabled()
             {
-                missed.witnesses_needed -= 1;
+                // A deletion also removes the leader epochs, which have a file of their own.
+                let has_deleted_too = self.log().epoch_for_offset(log_start - 1).is_none();
+                missed.witnesses_needed = if has_deleted_too { 0 } else { missed.witnesses_needed - 1 };
                 missed.log_start = missed.log_start.min(log_start);
             }
             missed.witnesses_needed == 0
