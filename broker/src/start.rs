@@ -345,22 +345,24 @@ async fn join_cluster(
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
         spawn_cluster_tasks(&broker, &cluster, stopped);
-        let serving = async {
-            health.set_blocked_on("the active controller to unfence this broker".to_owned());
-            session.unfence(&cluster).await;
-            cluster.publish_min_isr().await;
-            if is_new {
-                health.set_blocked_on("the other brokers of the cluster to register for the first time".to_owned());
-                cluster.wait_for_brokers().await;
-            }
-        };
         tokio::select! {
             biased;
-            () = serving => {}
+            () = await_unfencing(&cluster, session, health, is_new) => {}
             error = startup_error(&cluster, Some(session)) => return Err(error),
         }
     }
     Ok(JoinedBroker { broker, session, stop, kafka_handler })
+}
+
+/// Waits until this broker is unfenced. One that `is_new` also waits for the others that are starting.
+async fn await_unfencing(cluster: &Arc<Cluster>, session: &ControllerSession, health: &Health, is_new: bool) {
+    health.set_blocked_on("the active controller to unfence this broker".to_owned());
+    session.unfence(cluster).await;
+    cluster.publish_min_isr().await;
+    if is_new {
+        health.set_blocked_on("the other brokers of the cluster to register for the first time".to_owned());
+        cluster.wait_for_brokers().await;
+    }
 }
 
 async fn fatal_error(cluster: &Cluster, session: Option<&ControllerSession>) -> BrokerError {

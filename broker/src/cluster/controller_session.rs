@@ -84,11 +84,12 @@ impl ControllerSession {
     /// Resolves with the reason when this broker must exit.
     pub(crate) async fn exit_reason(&self) -> String {
         let mut exit_reason = self.exit_reason.clone();
-        match exit_reason.wait_for(Option::is_some).await {
-            Ok(reason) => reason.clone().unwrap_or_default(),
+        let reason = exit_reason.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        match reason {
+            Some(reason) => reason,
             // The heartbeat task ended because the broker is already stopping. There is no exit reason, so never
             // resolve.
-            Err(_) => std::future::pending().await,
+            None => std::future::pending().await,
         }
     }
 }
