@@ -16,6 +16,29 @@ use crate::workload::segments::segment_paths;
 
 /// Inside the first segment, so that only the checkpoints record the deletion.
 const START: i64 = 5;
+const COMPACTION: &[&str] = &[
+    "log.cleanup.policy=compact",
+    "log.segment.bytes=1048576",
+    "log.cleaner.backoff.ms=20",
+    "log.cleaner.delete.retention.ms=0",
+    "log.cleaner.min.cleanable.ratio=0",
+];
+
+async fn send(nodes: &Supervisor, key: &'static str, value_bytes: Option<usize>) {
+    let record = current_record_of_size(value_bytes.unwrap_or(0));
+    let record = OutgoingRecord { key: Some(key.into()), value: value_bytes.and(record.value.clone()), ..record };
+    Producer::new(&nodes.client().await, Acks::All, Codec::None).send(TOPIC, 0, &[record]).await.unwrap();
+}
+
+/// Rolls a segment, and waits until node 1 has compacted it.
+async fn compact(nodes: &mut Supervisor) {
+    let passes = |nodes: &Supervisor| nodes.nodes[&1].log().matches("log compacted").count();
+    let before = passes(nodes);
+    send(nodes, "filler", Some(600_000)).await;
+    send(nodes, "filler", Some(600_000)).await;
+    let has_passed = async |nodes: &Supervisor| (passes(nodes) > before).then_some(()).ok_or_else(String::new);
+    nodes.wait_until("the log is compacted", has_passed).await;
+}
 
 async fn start_with_records() -> (Supervisor, i64) {
     let mut nodes = one_partition::prepare(&[]);
@@ -96,36 +119,43 @@ async fn leader_that_lost_its_checkpoint_needs_only_one_witness_of_a_deletion_th
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
-    let settings = [
-        "log.cleanup.policy=compact",
-        "log.segment.bytes=1048576",
-        "log.cleaner.backoff.ms=20",
-        "log.cleaner.delete.retention.ms=0",
-        "log.cleaner.min.cleanable.ratio=0",
-    ];
-    let mut nodes = one_partition::prepare(&settings);
+async fn copy_of_a_compacted_log_has_the_leader_epochs_of_the_original() {
+    let mut nodes = one_partition::prepare(COMPACTION);
     one_partition::start(&mut nodes).await;
-    let send = async |nodes: &Supervisor, key: &'static str, value_bytes: Option<usize>| {
-        let record = current_record_of_size(value_bytes.unwrap_or(0));
-        let record = OutgoingRecord { key: Some(key.into()), value: value_bytes.and(record.value.clone()), ..record };
-        Producer::new(&nodes.client().await, Acks::All, Codec::None).send(TOPIC, 0, &[record]).await.unwrap();
+    // Each epoch starts with a record that is replaced later. The first two keep none.
+    for stopped in [1, 2] {
+        send(&nodes, "key", Some(10)).await;
+        nodes.node(stopped).stop();
+        until_state(&mut nodes, 3, |leader, _| leader > 0 && leader != stopped).await;
+        nodes.node(stopped).start();
+        nodes.wait_until_healthy().await;
+    }
+    send(&nodes, "key", Some(10)).await;
+    send(&nodes, "key", Some(10)).await;
+    compact(&mut nodes).await;
+    compact(&mut nodes).await;
+
+    nodes.node(3).stop();
+    let dir = |nodes: &Supervisor, id| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"));
+    fs::remove_dir_all(dir(&nodes, 3)).unwrap();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
+    nodes.node(3).start();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 3).await;
+    let ends_of_epochs = |id| {
+        let epochs = fs::read_to_string(dir(&nodes, id).join("leader-epoch-checkpoint")).unwrap();
+        epochs.lines().skip(2).filter(|row| !row.ends_with(" 0")).map(str::to_owned).collect::<Vec<_>>()
     };
+    assert!(dir(&nodes, 3).join("copied-gaps-end").exists());
+    assert_eq!((ends_of_epochs(3), ends_of_epochs(1).len()), (ends_of_epochs(1), 2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
+    let mut nodes = one_partition::prepare(COMPACTION);
+    one_partition::start(&mut nodes).await;
     let has_key = async |nodes: &Supervisor| {
         let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
         records.iter().any(|record| record.key.as_deref() == Some(b"deleted"))
-    };
-    // Rolls a segment, and waits until node 1 has compacted it.
-    let compact = async |nodes: &mut Supervisor| {
-        let passes = |nodes: &Supervisor| nodes.nodes[&1].log().matches("log compacted").count();
-        let before = passes(nodes);
-        send(nodes, "filler", Some(600_000)).await;
-        send(nodes, "filler", Some(600_000)).await;
-        nodes
-            .wait_until("the log is compacted", async |nodes| {
-                (passes(nodes) > before).then_some(()).ok_or_else(String::new)
-            })
-            .await;
     };
     send(&nodes, "deleted", Some(10)).await;
     nodes.node(3).stop();

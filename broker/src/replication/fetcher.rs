@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
 use super::failed_appends::{FailedAppend, Resignations};
+use super::gap_epochs::fetch_gap_epochs;
 use super::leader_offsets::fetch_log_ranges;
 use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
@@ -332,7 +333,9 @@ impl ReplicaFetcher {
                 match data.error_code {
                     ErrorCode::NONE => {
                         let mut fetched = to_fetched_partition(partition, position, data, total_bytes);
-                        match self.keep_confirmed(&mut fetched).await {
+                        match self.keep_confirmed(&mut fetched).await
+                            && fetch_gap_epochs(connection, self.cluster.node_id(), &mut fetched).await?
+                        {
                             true => received.push(fetched),
                             false => self.back_off(key),
                         }
@@ -533,7 +536,7 @@ fn to_fetched_partition(
     // Copy the batches unless they make up most of the response. The log caches them for a while, and a slice would
     // keep the whole response buffer in memory.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };
-    FetchedPartition { partition, position, response, batches, result: None }
+    FetchedPartition::new(partition, position, response, batches)
 }
 
 #[cfg(test)]

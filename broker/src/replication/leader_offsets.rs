@@ -34,7 +34,7 @@ pub(super) async fn fetch_log_ranges(
         // The fallback for a rejected query: a range that contains every offset, so that the follower changes nothing.
         let unbounded = LeaderResponse::OutOfRange { log_start: 0, log_end: i64::MAX };
         let response = response(&partition).unwrap_or(unbounded);
-        FetchedPartition { partition, position, response, batches: Bytes::new(), result: None }
+        FetchedPartition::new(partition, position, response, Bytes::new())
     });
     Ok(found.collect())
 }

@@ -8,6 +8,7 @@ mod election_log_reports;
 mod failed_appends;
 mod fetcher;
 mod follower_sessions;
+mod gap_epochs;
 mod isr;
 mod leader_offsets;
 mod offset_gaps;

@@ -29,5 +29,5 @@ pub(super) async fn fetch_tiered_end(
     }
     let log_start = if end.error_code.is_none() { end.offset } else { 0 };
     let response = LeaderResponse::OutOfRange { log_start, log_end: i64::MAX };
-    Ok(FetchedPartition { partition, position, response, batches: end.producer_snapshot, result: None })
+    Ok(FetchedPartition::new(partition, position, response, end.producer_snapshot))
 }

@@ -51,6 +51,33 @@ impl PartitionLog {
         self.append_unchanged(&mut writer, &batches, max_epoch, now_ms)
     }
 
+    /// Durably records where the leader epochs of the next batches start, which their offset gaps would hide. `starts` must
+    /// ascend from the log end offset. An epoch that the batches then contradict is dropped, as is one without records after a
+    /// restart. Blocks on disk I/O, unless there are none.
+    ///
+    /// # Errors
+    /// [`StorageError::IsLeader`] if this broker is the leader, or an I/O error.
+    pub fn expect_epochs(&self, starts: &[(i32, i64)], now_ms: i64) -> Result<(), AppendError> {
+        if starts.is_empty() {
+            return Ok(());
+        }
+        let mut writer = self.writer()?;
+        writer.role.check_not_leader()?;
+        let end = self.log_end_offset();
+        // Epochs without any segment would look like a loss.
+        if self.segments().is_empty() {
+            self.roll_at(&mut writer, end, now_ms)?;
+        }
+        let mut epochs = lock(&self.epochs);
+        epochs.truncate_from_end(end);
+        for (epoch, start) in starts {
+            epochs.assign_if_newer(*epoch, end.max(*start));
+        }
+        drop(epochs);
+        let _flushing = lock(&self.flush_lock);
+        Ok(self.sync_names_and_epochs()?)
+    }
+
     /// Appends batches at their own offsets, as [`PartitionLog::append_as_follower`] describes.
     pub(super) fn append_unchanged(
         &self,

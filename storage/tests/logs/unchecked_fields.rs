@@ -329,6 +329,25 @@ fn a_compacted_log_tells_a_moved_last_batch_from_a_copied_gap_after_a_crash() {
 }
 
 #[test]
+fn epochs_that_start_in_a_copied_gap_survive_a_crash() {
+    for has_appended in [false, true] {
+        let (disk, path, config) = (FaultyDisk::default(), tempdir(), LogConfig { compact: true, ..config() });
+        let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
+        log.expect_epochs(&[(1, 0), (2, 4), (4, 7)], 1_000).unwrap();
+        if has_appended {
+            let mut batch = BatchBuilder::new(9).leader_epoch(4);
+            batch.append(1_000, Some(b"key"), Some(b"value"), &[]);
+            log.append_as_follower(batch.build().freeze(), 4, 1_000).unwrap();
+        }
+        drop((log, dir));
+        let log = open_dir(&disk, path.path()).open_replica(&partition(0), topic_id(1), config, true).unwrap();
+        let ends = [1, 3, 4].map(|epoch| log.end_offset_for_epoch(epoch));
+        assert_eq!(ends, if has_appended { [(1, 4), (2, 7), (4, 10)].map(Some) } else { [None; 3] });
+        assert_eq!((scrub(&log), log.damage()), (Vec::new(), Vec::new()));
+    }
+}
+
+#[test]
 fn truncation_does_not_index_an_impossible_base_offset() {
     for bit in [6, 7] {
         let fixture = Fixture::new(10, false);

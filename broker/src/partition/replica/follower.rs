@@ -35,6 +35,8 @@ pub(crate) struct FetchedPartition {
     pub(crate) response: LeaderResponse,
     /// Whole batches, in order. If the log is to start at the end of tiered storage, the producer snapshot there.
     pub(crate) batches: Bytes,
+    /// The leader epochs of `batches` and their start offsets, in order, if an offset gap hides any.
+    pub(crate) epoch_starts: Vec<(i32, i64)>,
     /// `None` until the response has been applied.
     pub(crate) result: Option<Result<(), AppendError>>,
 }
@@ -46,6 +48,7 @@ pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec
         let is_append =
             matches!(fetched.response, LeaderResponse::Records { log_start, .. } if log_start <= local_start);
         is_append
+            && fetched.epoch_starts.is_empty()
             && !fetched.partition.has_unsaved_log_start()
             && (fetched.batches.is_empty()
                 || fetched.partition.log().can_append_without_blocking(fetched.batches.len()))
@@ -86,9 +89,18 @@ pub(crate) async fn flush_all(partitions: &[Arc<Partition>]) -> Vec<DurabilityRe
 }
 
 impl FetchedPartition {
+    pub(crate) fn new(
+        partition: Arc<Partition>,
+        position: FetchPosition,
+        response: LeaderResponse,
+        batches: Bytes,
+    ) -> FetchedPartition {
+        FetchedPartition { partition, position, response, batches, epoch_starts: Vec::new(), result: None }
+    }
+
     fn apply(&mut self) {
         let batches = std::mem::take(&mut self.batches);
-        self.result = Some(self.partition.apply_response(&self.position, self.response, batches));
+        self.result = Some(self.partition.apply_response(&self.position, self.response, batches, &self.epoch_starts));
     }
 }
 
@@ -123,6 +135,7 @@ impl Partition {
         position: &FetchPosition,
         response: LeaderResponse,
         batches: Bytes,
+        epoch_starts: &[(i32, i64)],
     ) -> Result<(), AppendError> {
         let _pinned = self.locations.pin();
         // Hold the lock throughout, so that becoming leader waits until this response is fully applied.
@@ -143,6 +156,7 @@ impl Partition {
                 return Err(StorageError::Io { operation: "write", path, source }.into());
             }
             FollowerStep::Append { max_epoch } => {
+                self.log().expect_epochs(epoch_starts, wall_ms())?;
                 self.log().append_as_follower(batches, max_epoch, wall_ms())?;
                 self.dir().total_retention.record_append(size_bytes);
                 if !self.fsync.load(Ordering::Acquire) {

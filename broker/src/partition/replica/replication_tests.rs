@@ -149,7 +149,7 @@ impl TestCluster {
             }
             FetchDecision::Rejected(error) => panic!("{error}"),
         };
-        let received = FetchedPartition { partition, position, response, batches, result: None };
+        let received = FetchedPartition::new(partition, position, response, batches);
         let applied = apply_responses(vec![received]).await.remove(0);
         applied.result.unwrap().unwrap();
     }
