@@ -184,8 +184,10 @@ impl ConnectionPool {
                 }
                 Ok(connection) => {
                     last_error.get_or_insert(wrong_member(&address, &connection.peer));
-                    // Keep no connection that outdated DNS has misdirected: it would outlive the correction.
-                    if connection.peer.address == address {
+                    // A connection that outdated DNS has misdirected must not outlive the correction. Until then, a new one
+                    // would reach the same node, at the price of a handshake for each request.
+                    let is_unchanged = |now: Vec<SocketAddr>| now == connection.resolved;
+                    if connection.peer.address == address || resolve(&address).await.is_ok_and(is_unchanged) {
                         self.pool(&address).put_back(connection);
                     }
                 }

@@ -112,8 +112,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "misdirected-connection-kept",
         file: "raft/src/transport/connection_pool.rs",
-        find: "if connection.peer.address == address {",
-        replace: "if connection.peer.address == address || MUTATED {",
+        find: "resolve(&address).await.is_ok_and(is_unchanged)",
+        replace: "resolve(&address).await.is_ok_and(is_unchanged) || MUTATED",
     },
     SimulatedMutant {
         name: "lost-object-not-replaced",
