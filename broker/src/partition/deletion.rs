@@ -10,7 +10,7 @@ use state::cluster::{Image, PartitionBackup};
 use state::replica::PartitionFollower;
 use storage::removal::permit;
 use storage::{Deletion, LogConfig, PartitionLog, StorageError};
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::clock::wall_ms;
 use crate::partition::Partition;
@@ -129,12 +129,25 @@ impl Partition {
         log.reset_to(tiered_end)
     }
 
-    /// Deletes the log of a replica that `image` no longer assigns to this broker.
+    /// Deletes the log of a replica that `image` no longer assigns to this broker, unless it may have records that no other
+    /// replica has.
     pub(super) fn delete_unassigned(&self, image: &Image) -> Result<(), StorageError> {
         let state = image.topic_by_id(self.topic_id).and_then(|topic| topic.partition(self.index));
         let is_assigned_here =
             state.is_some_and(|state| state.replicas.contains(&self.shared.replication_queues.node_id));
         permit(self, Deletion::Unassigned { is_assigned_here })?;
-        self.dir().log_dir.delete_log(self.log())
+        let (log_dir, log) = (&self.dir().log_dir, self.log());
+        let reconciled_epoch = log.last_epoch().max(self.in_sync_epoch.load(Ordering::Acquire));
+        if state.is_none_or(|state| reconciled_epoch >= state.lossless_since_epoch()) {
+            return log_dir.delete_log(log);
+        }
+        if let Some(dir) = log_dir.set_aside_log(log)? {
+            warn!(
+                partition = %self, dir = %dir.display(),
+                "stray partition directory set aside: it may have records that a recovery or an unclean election gave up; \
+                 remove it if you do not need them"
+            );
+        }
+        Ok(())
     }
 }

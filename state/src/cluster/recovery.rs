@@ -29,10 +29,11 @@ pub enum RecoveryOutcome {
 }
 
 impl PartitionState {
-    /// Whether a broker that holds no replica may still have the only copy of some records. A recovery may have lost the
-    /// reassignment to it, and an unclean election may have passed over its log.
-    pub fn may_have_records_elsewhere(&self) -> bool {
-        self.leader_epoch >= LEADER_EPOCH_GAP || self.unclean_epoch.is_some()
+    /// The leader epoch since which no recovery or unclean election has given up records, or -1. A replica that has not been
+    /// in sync since then may have their only copy.
+    pub fn lossless_since_epoch(&self) -> i32 {
+        let recovered = Some(self.leader_epoch / LEADER_EPOCH_GAP * LEADER_EPOCH_GAP).filter(|epoch| *epoch > 0);
+        recovered.max(self.unclean_epoch).unwrap_or(-1)
     }
 
     /// Whether `broker_id` is the only broker that can have committed records: any other replicas are still being added

@@ -66,6 +66,15 @@ impl LogDir {
         Ok(())
     }
 
+    /// Closes a log, and continues as [`LogDir::set_aside`].
+    pub fn set_aside_log(&self, log: &PartitionLog) -> Result<Option<PathBuf>, StorageError> {
+        if log.close_for_deletion() && log.path().starts_with(&self.path) {
+            return self.set_aside(log.partition());
+        }
+        self.release_name(log.partition());
+        Ok(None)
+    }
+
     /// Renames a directory that belongs to no topic, keeping its records, and returns the new path. A directory
     /// without records, as left by a power failure before a log's first flush, is deleted instead and `None` is
     /// returned.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use state::cluster::{Image, PartitionState, Topic};
+use state::cluster::{Image, Topic};
 use storage::dir_set::Replica;
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{info, warn};
@@ -26,7 +26,7 @@ impl Partitions {
     ) -> Result<Vec<PartitionRef<'a>>, StorageError> {
         let mut found = Vec::new();
         for dir in self.opened_dirs() {
-            match self.resolve_journal_damage(dir).and_then(|()| scan(&dir.log_dir, image, self.node_id)) {
+            match self.resolve_journal_damage(dir).and_then(|()| scan(&dir.log_dir, image)) {
                 Ok(in_dir) => found.push((dir, in_dir)),
                 Err(error) => self.dir_set.fail_at_startup(dir.position, error)?,
             }
@@ -122,24 +122,21 @@ impl Partitions {
     }
 }
 
-/// Returns the partitions in `log_dir` that the image accounts for, and sets the others aside.
-fn scan<'a>(log_dir: &LogDir, image: &'a Image, node_id: i32) -> Result<Vec<PartitionRef<'a>>, StorageError> {
-    // A log that is assigned elsewhere is deleted once it is open.
-    let is_known = |state: &PartitionState| state.replicas.contains(&node_id) || !state.may_have_records_elsewhere();
+/// Returns the partitions in `log_dir` that belong to a topic of the image, and sets the others aside.
+fn scan<'a>(log_dir: &LogDir, image: &'a Image) -> Result<Vec<PartitionRef<'a>>, StorageError> {
     let mut known = Vec::new();
     for found in log_dir.partitions()? {
         let partition = &found.partition;
         let topic = found.topic_id.and_then(|id| image.topic_by_id(id));
-        let topic = topic.filter(|topic| *topic.name == *partition.topic);
-        match topic.filter(|topic| topic.partition(partition.index).is_some_and(is_known)) {
+        match topic.filter(|topic| *topic.name == *partition.topic && topic.partition(partition.index).is_some()) {
             Some(topic) => known.push((topic, partition.index)),
             None => match log_dir.set_aside(partition)? {
                 Some(dir) => warn!(
                     %partition, dir = %dir.display(),
-                    "stray partition directory set aside: it is no replica of this broker; remove it if you do not \
-                     need its records"
+                    "stray partition directory set aside: it belongs to no topic; remove it if you do not need its \
+                     records"
                 ),
-                None => info!(%partition, "deleting an empty stray partition directory"),
+                None => info!(%partition, "deleting an empty stray partition directory: it belongs to no topic"),
             },
         }
     }

@@ -180,6 +180,13 @@ impl Partition {
                         info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage")
                     }
                 }
+                // Nobody has deleted these offsets, but tiered storage may have other records in their place.
+                if self.is_tiering_enabled()
+                    && log.last_epoch >= 0
+                    && follower.has_missed_unclean_election(log.last_epoch)
+                {
+                    self.save_committed_tail(log.start);
+                }
                 self.skip_to(offset, &batches)?;
             }
             FollowerStep::TruncateTo(offset) | FollowerStep::ResetTo(offset) => {

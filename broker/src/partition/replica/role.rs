@@ -57,6 +57,9 @@ impl Partition {
         let (from, to) = (self.leader_epoch(), state.leader_epoch);
         self.log().ensure(from <= to, format_args!("the leader epoch would fall from {from} to {to}"))?;
         self.note_isr(state);
+        if state.isr.contains(&self.shared.replication_queues.node_id) {
+            self.in_sync_epoch.store(to, Ordering::Release);
+        }
         if state.leader != self.shared.replication_queues.node_id {
             let guard = TruncationGuard::new(image, state, self.shared.replication_queues.node_id);
             self.become_follower(state.leader, state.leader_epoch, guard);
