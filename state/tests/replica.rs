@@ -459,7 +459,7 @@ fn out_of_range_never_refetches_the_whole_log() {
 }
 
 #[test]
-fn follower_outside_the_isr_starts_anew_if_its_last_epoch_was_deleted() {
+fn follower_outside_the_isr_truncates_fully_if_its_last_epoch_was_deleted() {
     let mut leader = leader(&[1, 2]);
     leader.on_log_changed(1, LogRange { start: 4, ..log(10) });
     let mut decide = |broker_id, offset| {

@@ -25,7 +25,7 @@ pub(super) async fn fetch_gap_epochs(
     for batch in batches(&fetched.batches).map_while(Result::ok) {
         let epoch = batch.partition_leader_epoch();
         if batch.base_offset() < fetch.offset && previous.1 == fetch.offset {
-            // A batch that contains the log start offset makes the log start anew, which would forget the epochs.
+            // Appending a batch that contains the log start offset resets the log and its epochs, so it goes alone.
             let size_bytes = batch.size_bytes();
             fetched.batches.truncate(size_bytes);
             return Ok(true);

@@ -222,7 +222,7 @@ impl PartitionLeader {
                 return FetchDecision::Diverging(local_epoch_end);
             }
             // The epochs below the log start offset are gone, so nothing shows whether the follower's last records were ever
-            // committed. If not, its producer state would take their retries for duplicates, so it must start anew.
+            // committed. If not, its producer state would take their retries for duplicates, so it must truncate fully.
             let is_unknown = local_epoch_end.end <= self.log.start && fetch.last_epoch < self.assignment.leader_epoch;
             if is_unknown && is_outside_isr {
                 return FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);

@@ -180,7 +180,7 @@ impl Partition {
                         info!(partition = %self, offset, end = log.end, "replica starts at the end of tiered storage")
                     }
                 }
-                // Nobody has deleted these offsets, but tiered storage may have other records in their place.
+                // These offsets were evicted, not deleted, and tiered storage may have other records in their place.
                 if self.is_tiering_enabled()
                     && log.last_epoch >= 0
                     && follower.has_missed_unclean_election(log.last_epoch)
