@@ -1,6 +1,6 @@
 //! `leader-epoch-checkpoint`: the first offset of each leader epoch (KIP-101).
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 
 use super::checkpoint::{read_rows, write_rows, write_rows_without_dir_sync};
@@ -126,6 +126,12 @@ impl LeaderEpochs {
     /// Whether an epoch has records below `offset`.
     pub(crate) fn starts_before(&self, offset: i64) -> bool {
         self.entries.first().is_some_and(|(_, start)| *start < offset)
+    }
+
+    /// The epochs that start at one of `offsets`, with their start offsets.
+    pub(crate) fn starting_in(&self, offsets: RangeInclusive<i64>) -> &[(i32, i64)] {
+        let later = &self.entries[self.entries.partition_point(|(_, start)| start < offsets.start())..];
+        &later[..later.partition_point(|(_, start)| start <= offsets.end())]
     }
 
     /// Returns the leader epoch in which `offset` was written.

@@ -348,6 +348,33 @@ fn epochs_that_start_in_a_copied_gap_survive_a_crash() {
 }
 
 #[test]
+fn rebuilt_epochs_never_start_late_in_a_gap() {
+    let cases = [
+        // A power loss has come before the checksum of an added epoch was saved.
+        (Some("0\n4\n1 0\n2 4\n4 7\n6 10\n"), [(1, 4), (2, 7), (4, 10)]),
+        (Some("0\n3\n1 0\n2 4\n5 7\n"), [(1, 1), (1, 1), (4, 10)]),
+        (None, [(1, 1), (1, 1), (4, 10)]),
+    ];
+    for ((file, ends), segment_bytes) in cases.into_iter().flat_map(|case| [(case, 100), (case, 1 << 20)]) {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let config = LogConfig { compact: true, segment_bytes, ..config() };
+        let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
+        for (starts, offset, epoch) in [(&[][..], 0, 1), (&[(2, 4), (4, 7)], 9, 4)] {
+            let mut batch = BatchBuilder::new(offset).leader_epoch(epoch);
+            batch.append(1_000, Some(b"key"), Some(b"value"), &[]);
+            log.expect_epochs(starts, 1_000).unwrap();
+            log.append_as_follower(batch.build().freeze(), 4, 1_000).unwrap();
+        }
+        drop((log, dir));
+        let epochs = path.path().join(partition(0).to_string()).join("leader-epoch-checkpoint");
+        file.map_or_else(|| fs::remove_file(&epochs), |text| fs::write(&epochs, text)).unwrap();
+        let log = open_dir(&disk, path.path()).open_replica(&partition(0), topic_id(1), config, true).unwrap();
+        assert_eq!([1, 3, 4].map(|epoch| log.end_offset_for_epoch(epoch)), ends.map(Some), "{file:?}");
+        assert_eq!((scrub(&log), log.damage()), (Vec::new(), Vec::new()));
+    }
+}
+
+#[test]
 fn truncation_does_not_index_an_impossible_base_offset() {
     for bit in [6, 7] {
         let fixture = Fixture::new(10, false);

@@ -11,6 +11,7 @@
 //! The other replicas follow a leader's log start offset and copy its gaps. So a replicated log opens only if some file
 //! accounts for the offsets that it lacks. Losing that evidence costs a repair, and never records.
 
+mod epoch_rebuild;
 mod segment_loader;
 pub(crate) mod torn_tail;
 
@@ -29,6 +30,7 @@ use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::{copied_gaps, deletion_marker};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
 use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
+use epoch_rebuild::EpochRebuild;
 use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
 
 /// Suffixes of files that a crash may leave half created or half removed.
@@ -53,8 +55,12 @@ pub(crate) struct Checkpointed<'a> {
 }
 
 impl Checkpointed<'_> {
-    fn matches_epochs(&self, epochs: &LeaderEpochs) -> bool {
-        self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum())
+    /// Returns the stored epochs if they match their checksum, and otherwise none and a rebuild from offset `first`.
+    fn confirm_epochs(&self, stored: Option<LeaderEpochs>, first: i64) -> (LeaderEpochs, Option<EpochRebuild>) {
+        match stored {
+            Some(epochs) if self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum()) => (epochs, None),
+            unconfirmed => (LeaderEpochs::default(), Some(EpochRebuild::new(unconfirmed.unwrap_or_default(), first))),
+        }
     }
 
     /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose
@@ -159,15 +165,15 @@ pub(crate) fn open(
         checkpointed.check_empty(dir, stored_epochs.as_ref())?;
         return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, stored_epochs)?, ..empty_log(true) });
     };
-    let known_epochs = stored_epochs.filter(|epochs| checkpointed.matches_epochs(epochs));
     checkpointed.check_start(disk, dir, first, manifest)?;
     if config.compact && !checkpointed.is_replicated && bases.len() > 2 && checkpointed.is_unlisted(first, manifest) {
         warn_without_manifest(dir);
     }
-    let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
+    let (mut epochs, epoch_rebuild) = checkpointed.confirm_epochs(stored_epochs, first);
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
-    let are_epochs_confirmed = epochs_known && checkpointed.is_replicated && checkpointed.epochs_checksum.is_some();
+    let are_epochs_confirmed =
+        epoch_rebuild.is_none() && checkpointed.is_replicated && checkpointed.epochs_checksum.is_some();
     let loader = SegmentLoader {
         disk,
         dir,
@@ -178,7 +184,7 @@ pub(crate) fn open(
         next_base: None,
         forbids_gap: false,
         recovery_point,
-        epochs_known,
+        epoch_rebuild: epoch_rebuild.as_ref(),
         confirmed_epochs_end: if are_epochs_confirmed { recovery_point } else { 0 },
         has_rebooted,
         before_truncation,
@@ -248,7 +254,7 @@ fn open_active(
     segments: &mut Vec<Arc<Segment>>,
     epochs: &mut LeaderEpochs,
 ) -> Result<(i64, ProducerStates, u64, bool), StorageError> {
-    let trusted = if loader.epochs_known && is_clean { loader.open_trusted(base)? } else { None };
+    let trusted = if loader.epoch_rebuild.is_none() && is_clean { loader.open_trusted(base)? } else { None };
     let Some((segment, end)) = trusted else {
         let recovered = recover_active(loader, base, segments, epochs)?;
         segments.push(Arc::new(recovered.segment));
@@ -299,7 +305,8 @@ fn open_closed(
         let loader = SegmentLoader { next_base: Some(*next), forbids_gap, ..*loader };
         let is_flushed = checkpointed.clean || *next <= checkpointed.recovery_point;
         // A segment that was about to be deleted from a full disk may have incomplete indexes.
-        let is_trusted = loader.epochs_known && is_flushed && !is_unlisted && !loader.manifest.starts_after(*base);
+        let is_trusted =
+            loader.epoch_rebuild.is_none() && is_flushed && !is_unlisted && !loader.manifest.starts_after(*base);
         if is_trusted && let Some((segment, _)) = loader.open_trusted(*base)? {
             segments.push(segment);
         } else {
@@ -320,7 +327,7 @@ fn recover_active(
     let (length, _) = loader.stat(base)?;
     let fresh = || (Segment::new(dir, base, 0, loader.now_ms), ProducerStates::new(loader.limits.producers_per_log));
     let (mut resumed, flushed) = resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
-    if !loader.epochs_known {
+    if loader.epoch_rebuild.is_some() {
         // Scan the segment from its start instead of resuming from a saved position, because rebuilding the leader
         // epochs requires reading every batch.
         resumed = None;

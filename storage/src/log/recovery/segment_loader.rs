@@ -7,6 +7,7 @@ use std::sync::Arc;
 use protocol::records::Batch;
 use tracing::warn;
 
+use super::epoch_rebuild::EpochRebuild;
 use super::torn_tail::InvalidTail;
 use crate::config::{LogConfig, SharedLimits};
 use crate::disk::{Disk, DiskFile};
@@ -31,8 +32,8 @@ pub(crate) struct SegmentLoader<'a> {
     /// Whether the segment's batches must reach `next_base`.
     pub(crate) forbids_gap: bool,
     pub(crate) recovery_point: i64,
-    /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
-    pub(crate) epochs_known: bool,
+    /// Set unless the leader epochs come from an intact file. They are then rebuilt from all segments.
+    pub(crate) epoch_rebuild: Option<&'a EpochRebuild>,
     /// The offset below which that file outranks a batch's own epoch, which no checksum covers.
     pub(crate) confirmed_epochs_end: i64,
     pub(crate) has_rebooted: bool,
@@ -168,7 +169,7 @@ impl SegmentLoader<'_> {
             self.rebuild_txn_index(&segment, older)?;
         }
         // Do not save leader epochs that are still being rebuilt: after a crash, the partial file would look complete.
-        if self.epochs_known {
+        if self.epoch_rebuild.is_none() {
             epochs.save(self.disk, self.dir)?;
         }
         segment.finish_index_rebuild(self.disk)?;
@@ -279,6 +280,9 @@ impl SegmentLoader<'_> {
             // a closed segment was flushed successfully before the next segment was created.
             if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
+            }
+            if let Some(rebuild) = self.epoch_rebuild {
+                rebuild.assign_in_gap(epochs, batch);
             }
             match self.next_base {
                 _ if end <= self.confirmed_epochs_end => false,
