@@ -4,10 +4,12 @@
 //! uncommitted records for part of the earlier epoch, and let it keep them.
 
 use client::{ClientError, Connection};
+use protocol::ErrorCode;
 use protocol::messages::OffsetForLeaderEpochRequest;
 use protocol::messages::offset_for_leader_epoch::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use protocol::records::batches;
 use state::replica::EpochEnd;
+use tracing::debug;
 
 use crate::partition::FetchedPartition;
 
@@ -61,7 +63,10 @@ async fn query(
     let topics = vec![OffsetForLeaderTopic { topic: partition.topic().into(), partitions }];
     let response = connection.send(&OffsetForLeaderEpochRequest { replica_id, topics }).await?;
     let found = response.topics.first().and_then(|topic| topic.partitions.first());
-    Ok(found
-        .filter(|found| found.error_code.is_none())
-        .map(|found| EpochEnd { epoch: found.leader_epoch, end: found.end_offset }))
+    let code = found.map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |found| found.error_code);
+    if code.is_error() {
+        debug!(%partition, %code, "the leader rejected a query for the leader epochs in an offset gap");
+        return Ok(None);
+    }
+    Ok(found.map(|found| EpochEnd { epoch: found.leader_epoch, end: found.end_offset }))
 }
