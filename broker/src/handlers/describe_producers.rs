@@ -29,7 +29,8 @@ pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) 
 }
 
 async fn producers(context: &Context, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
-    let partition = context.broker.partitions().leader_by_name(topic, index)?;
+    // Followers answer too, as `kafka-transactions --broker-id` expects.
+    let partition = context.broker.partitions().replica_by_name(topic, index)?;
     // Use a blocking thread, because reading the producer state waits for a lock that appends hold while they write.
     let producers = tokio::task::spawn_blocking(move || partition.read_log(storage::PartitionLog::producers)).await;
     let producers = producers.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;

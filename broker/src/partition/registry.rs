@@ -206,6 +206,14 @@ impl Partitions {
         self.replica(topic, index)
     }
 
+    /// Like `replica_by_id`, by topic name.
+    ///
+    /// # Errors
+    /// As [`Partitions::leader_by_name`].
+    pub(crate) fn replica_by_name(&self, name: &str, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+        self.replica(self.image.load().topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?, index)
+    }
+
     pub(super) fn replica(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         if let Some(partition) = self.open.get(&(topic.id, index)) {
             return Ok(Arc::clone(&partition));
