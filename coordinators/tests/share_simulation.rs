@@ -361,6 +361,18 @@ fn each_record_has_one_holder_and_none_is_lost() {
 }
 
 #[test]
+fn only_the_first_load_of_a_leader_forgets_offsets_beyond_its_log() {
+    let mut world = World::new(1);
+    let (leader_epoch, delivery) = (world.leader_epoch, DeliveryState::starting_at(20));
+    world.execute(ShareOperation::Write(StoredState { state_epoch: 0, leader_epoch, delivery })).unwrap();
+    let start_offsets = [leader_epoch, leader_epoch + 1].map(|leader_epoch| {
+        let load = ShareOperation::Load { leader_epoch, start_offset: -1, log_end_offset: 12 };
+        world.execute(load).unwrap().delivery.start_offset()
+    });
+    assert_eq!(start_offsets, [20, 12]);
+}
+
+#[test]
 fn a_record_that_crashes_its_consumers_is_archived_alone() {
     const POISON: i64 = 137;
     let limits = DeliveryLimits { delivery_count: 5, window_records: 2_000, ..LIMITS };

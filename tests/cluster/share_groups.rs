@@ -8,7 +8,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{AcknowledgeType, Cluster, Consumer, ShareConsumer, StartOffset, TopicPartition, list_offsets};
+use client::{
+    AcknowledgeType, Cluster, Connection, Consumer, ShareConsumer, StartOffset, TopicPartition, list_offsets,
+};
+use protocol::ErrorCode;
+use protocol::messages::share_state::ShareStateRequest;
 use serde_json::Value;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::DEADLINE;
@@ -239,6 +243,36 @@ async fn share_group_loses_nothing_when_any_node_is_killed() {
         nodes.restart_all();
     }
     workload.finish(&nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reset_or_deletion_that_was_sent_to_an_earlier_coordinator_is_refused() {
+    const RESET: i8 = 2;
+    const DELETE: i8 = 4;
+    let mut nodes = TestCluster::start(3, SETTINGS);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    run(&nodes.bootstrap, "group reset workers --share --topic jobs --to earliest").unwrap();
+    let topic_id = cluster.topic(TOPIC).await.unwrap().id;
+    (1..=3).for_each(|id| nodes.kill(id));
+    nodes.restart_all();
+    nodes.until_in_sync(1, "__share_group_state").await;
+    let deadline = Instant::now() + DEADLINE;
+    for address in nodes.bootstrap.split(',').cycle() {
+        assert!(Instant::now() < deadline, "[timeout] no coordinator accepts a reset");
+        let connection = Connection::connect(address, "test").await.unwrap();
+        let send = async |operation, log_end_offset| {
+            let group_id = "workers".to_owned();
+            let request = ShareStateRequest { operation, group_id, topic_id, log_end_offset, ..Default::default() };
+            connection.send_version(&request, 0).await.unwrap().error_code
+        };
+        let from_earlier_release = send(RESET, 0).await;
+        assert!(send(RESET, 1).await.is_error() && send(DELETE, 1).await.is_error());
+        if [from_earlier_release, send(DELETE, 1_000).await] == [ErrorCode::NONE; 2] {
+            break;
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::handle::CoordinatorResponseFuture;
 use super::loading::RecordCodec;
-use super::routing::{Coordinators, expect_response, leader_for_id};
+use super::routing::{Coordinators, expect_response, leader_for_id, partition_index_for_id};
 use super::runtime::{self, PartitionLeadership};
 use crate::clock::Clock;
 use crate::cluster::{Cluster, LatencyClass};
@@ -38,6 +38,9 @@ const DELETE: i8 = 4;
 /// The log end offset that turns a `LOAD` into `ShareOperation::Start`. A coordinator of an earlier release takes it for
 /// a load in the first leader epoch, which has the same effect.
 const NO_LOG_END: i64 = i64::MAX;
+/// These operations discard progress, so one must not arrive long after its retry at another coordinator. Their
+/// `log_end_offset` is the first leader epoch of the coordinator that must refuse them. Earlier releases send 0, and ignore it.
+const EXPIRING_OPERATIONS: [i8; 2] = [RESET, DELETE];
 
 struct ShareRecordCodec;
 
@@ -136,7 +139,10 @@ impl ShareCoordinators {
         let is_coordinator = |image: &Image| {
             image.topic(SHARE_STATE_TOPIC).and_then(|topic| leader_for_id(topic, &id)) == Some(broker_id)
         };
-        let request = to_request(key, operation);
+        let mut request = to_request(key, operation);
+        if EXPIRING_OPERATIONS.contains(&request.operation) {
+            request.log_end_offset = self.coordinator_epoch(key) + 1;
+        }
         let response = self.cluster.send_to_peer(broker_id, LatencyClass::AwaitsCommit, &request, is_coordinator).await;
         match response.map_err(|_| unavailable)? {
             ShareStateResponse {
@@ -160,7 +166,11 @@ impl ShareCoordinators {
 
     /// Submits another broker's request to the local coordinator. The returned future yields the response.
     pub(crate) async fn serve(&self, request: ShareStateRequest) -> impl Future<Output = ShareStateResponse> + use<> {
+        let expiry_epoch = if EXPIRING_OPERATIONS.contains(&request.operation) { request.log_end_offset } else { 0 };
         let submitted = match from_request(request) {
+            Some((key, _)) if expiry_epoch > 0 && expiry_epoch <= self.coordinator_epoch(&key) => {
+                Err(ErrorCode::NOT_COORDINATOR)
+            }
             Some((key, operation)) => self.submit(key, operation).await,
             None => Err(ErrorCode::INVALID_REQUEST),
         };
@@ -190,6 +200,13 @@ impl ShareCoordinators {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         }
         Ok(coordinator.submit(ShareRequest::Partition(key, operation)).await)
+    }
+
+    /// The leader epoch of the partition of `__share_group_state` that has the state.
+    fn coordinator_epoch(&self, key: &SharePartitionKey) -> i64 {
+        let Some(topic) = self.coordinators.existing_topic() else { return 0 };
+        let state = topic.partition(partition_index_for_id(&key.coordinator_key(), &topic));
+        state.map_or(0, |state| state.leader_epoch.into())
     }
 
     fn exists(&self, key: &SharePartitionKey) -> bool {

@@ -139,7 +139,10 @@ impl ShareCoordinator {
                 if !state.delivery.is_started() {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
-                state.delivery.truncate(log_end_offset);
+                // A log loses no records within an epoch, and a repeated load may have been delayed beyond later writes.
+                if leader_epoch > state.leader_epoch {
+                    state.delivery.truncate(log_end_offset);
+                }
                 StoredState { leader_epoch, ..state }
             }
             ShareOperation::Write(written) => {
