@@ -39,15 +39,13 @@ pub(crate) struct KnownDefaults {
 
 impl KnownDefaults {
     /// Returns the defaults of a partition's replicas on other brokers. One that is unknown is assumed to have what all known
-    /// ones have, and otherwise to keep everything. It does not count if no other broker can object and the disk
-    /// `is_nearly_full`.
-    fn of_replicas(&self, broker_ids: &[i32], is_nearly_full: impl Fn() -> bool) -> Vec<RetentionDefaults> {
+    /// ones have, and otherwise to keep everything. That holds on a full disk too, which costs only availability.
+    fn of_replicas(&self, broker_ids: &[i32]) -> Vec<RetentionDefaults> {
         let assumed = || match self.others.values().next() {
-            Some(first) if self.others.values().all(|other| other == first) => Some(*first),
-            None if is_nearly_full() => None,
-            _ => Some(RetentionDefaults::default()),
+            Some(first) if self.others.values().all(|other| other == first) => *first,
+            _ => RetentionDefaults::default(),
         };
-        broker_ids.iter().filter_map(|id| self.others.get(id).copied().or_else(assumed)).collect()
+        broker_ids.iter().map(|id| self.others.get(id).copied().unwrap_or_else(assumed)).collect()
     }
 
     /// What a majority of this broker and the others would apply. Unless all known ones agree, an unknown one keeps everything:
@@ -104,7 +102,7 @@ impl Partition {
         let known = lock(&self.shared.retention_defaults).clone()?;
         let (own, others): (Vec<i32>, Vec<i32>) =
             lock(&self.replicas).iter().partition(|id| **id == self.shared.replication_queues.node_id);
-        let mut all = known.of_replicas(&others, || self.dir().space.is_scarce());
+        let mut all = known.of_replicas(&others);
         all.extend(own.iter().map(|_| known.own));
         Some((known.own, all))
     }
@@ -175,17 +173,14 @@ mod tests {
     #[test]
     fn replica_that_is_down_never_confirms_a_default_that_only_this_broker_has() {
         let with_age = |age_ms| RetentionDefaults { age_ms: Some(age_ms), ..RetentionDefaults::default() };
-        let assumed = |others: &[(i32, u64)], is_nearly_full: bool| {
+        let assumed = |others: &[(i32, u64)]| {
             let others = others.iter().map(|(id, age_ms)| (*id, with_age(*age_ms))).collect();
-            KnownDefaults { own: with_age(1), others }.of_replicas(&[9], || is_nearly_full)
+            KnownDefaults { own: with_age(1), others }.of_replicas(&[9])
         };
         let keeps_everything = [RetentionDefaults::default()];
-        assert_eq!(assumed(&[], false), keeps_everything);
-        assert_eq!(assumed(&[], true), []);
-        for is_nearly_full in [false, true] {
-            assert_eq!(assumed(&[(2, 500), (3, 500)], is_nearly_full), [with_age(500)]);
-            assert_eq!(assumed(&[(2, 1), (3, 500)], is_nearly_full), keeps_everything);
-            assert_eq!(assumed(&[(2, 1), (9, 700)], is_nearly_full), [with_age(700)]);
-        }
+        assert_eq!(assumed(&[]), keeps_everything);
+        assert_eq!(assumed(&[(2, 500), (3, 500)]), [with_age(500)]);
+        assert_eq!(assumed(&[(2, 1), (3, 500)]), keeps_everything);
+        assert_eq!(assumed(&[(2, 1), (9, 700)]), [with_age(700)]);
     }
 }

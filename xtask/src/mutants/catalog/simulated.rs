@@ -40,8 +40,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "unknown-replica-agrees",
         file: "broker/src/partition/maintenance/retention_defaults.rs",
-        find: "            None if is_nearly_full() => None,",
-        replace: "            None if is_nearly_full() || (self.own.compacts || self.own.size_bytes.is_some() || self.own.age_ms < Some(3_600_000)) && MUTATED => None,",
+        find: "            _ => RetentionDefaults::default(),",
+        replace: "            None if (self.own.compacts || self.own.size_bytes.is_some() || self.own.age_ms < Some(3_600_000)) && MUTATED => self.own,\n            _ => RetentionDefaults::default(),",
     },
     SimulatedMutant {
         name: "tombstone-removed-before-fetch",
