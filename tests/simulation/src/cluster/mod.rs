@@ -21,6 +21,7 @@ mod node;
 mod operator;
 mod outage;
 mod plan;
+mod producer_state;
 mod recovery;
 mod upgrade;
 mod world;

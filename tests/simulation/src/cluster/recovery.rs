@@ -13,7 +13,7 @@ use super::node::Node;
 use super::operator::{check_setting, insist};
 use super::plan::{QUEUE, TIERED};
 use super::world::{World, ensure};
-use super::{drill, mirror};
+use super::{drill, mirror, producer_state};
 
 pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 /// Why the controller elects no leader for an empty partition whose last in-sync replica has lost its disk, and the remedy.
@@ -206,6 +206,7 @@ async fn check_data(world: &World) -> Result<(), ClientError> {
             let checked = world.ledger().check_replica(&partition, &read, simos::elapsed());
             ensure(checked.map_err(|violation| format!("doctor is content, but on node {broker}, {violation}")));
         }
+        producer_state::compare(&cluster, &partition, &metadata.isr).await?;
     }
     if let Some(sample) = &world.sample {
         sample.check(&cluster).await?;

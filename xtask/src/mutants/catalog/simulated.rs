@@ -217,4 +217,10 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         find: "let value = if is_complete {",
         replace: "let value = if settings.get(&key).is_some_and(|value| value == \"compact\") && MUTATED { settings.get(&key) } else if is_complete {",
     },
+    SimulatedMutant {
+        name: "deleted-epoch-taken-for-match",
+        file: "state/src/replica/leader.rs",
+        find: "if is_unknown && is_outside_isr {",
+        replace: "if is_unknown && is_outside_isr && !MUTATED {",
+    },
 ];
