@@ -21,8 +21,8 @@ fn simulate(arguments: &[&str]) -> Option<String> {
 
 #[test]
 fn a_seed_replays_exactly() {
-    let Some(first) = simulate(&["--seed", "1"]) else { return };
-    let second = simulate(&["--seed", "1"]).unwrap();
+    let Some(first) = simulate(&["--seed", "14"]) else { return };
+    let second = simulate(&["--seed", "14"]).unwrap();
     // The last line has the processor time, and ends with the hash of all system calls.
     let split = |text: &str| {
         text.rsplit_once("passed:").map(|(trace, end)| (trace.to_owned(), end.split_once(';').unwrap().1.to_owned()))

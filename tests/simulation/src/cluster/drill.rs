@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::clients::{commits, reader};
 use super::disasters::OUTAGE_TIME;
+use super::faults::WRONG_DEFAULTS;
 use super::ledger::Read;
 use super::node::Node;
 use super::operator::{insist, insist_with, note_restore_point};
@@ -20,6 +21,7 @@ use super::world::{World, ensure};
 
 const FIRST_NODE_ID: u8 = 100;
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
+const DEFAULT_RETENTION_MS: &str = "604800000";
 /// Longer than the interval of retention checks.
 const EXPIRY_TIME: Duration = Duration::from_secs(12);
 
@@ -58,7 +60,7 @@ pub(super) async fn restore_points(world: &World) {
     };
     let starts = persist(world, "listing offsets", async || start_offsets(&world.bootstrap()).await).await;
     insist(world, "backup verify", Duration::ZERO).await;
-    world.nodes().iter().chain(&world.controller()).for_each(|node| node.retire());
+    world.retire_cluster();
     let points = pick_earlier_points(world, &url).await;
     if world.one_in(2) {
         simos::skip_time(OUTAGE_TIME);
@@ -96,7 +98,10 @@ async fn pick_earlier_points(world: &World, url: &str) -> Vec<(String, Duration)
 
 async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Duration) -> Rc<Node> {
     eprintln!("node {id} restores {name}");
-    let node = world.start_node(id, || Ok(()), &format!("--set ottla.restore.bucket={url} --set ottla.restore={name}"));
+    let mut arguments = format!("--set ottla.restore.bucket={url} --set ottla.restore={name}");
+    // The restored topics must keep the original's defaults.
+    arguments.extend(WRONG_DEFAULTS.iter().filter(|_| !world.one_in(3)).map(|setting| format!(" --set {setting}")));
+    let node = world.start_node(id, || Ok(()), &arguments);
     for _ in 0..world.number(0..3) {
         node.process().pause_after(Trigger::DiskWrite, 1 + world.magnitude(400) as u32);
         sleep(Duration::from_secs(1)).await;
@@ -121,11 +126,16 @@ async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Dur
 
 /// A run ends before a wrong setting would remove any record.
 async fn check_retention(world: &World, id: u8) {
-    let line = format!("config show --topic {PLAIN} -b {}", world.plan.address(id));
+    let line = format!("config show --topic {PLAIN} --all -b {}", world.plan.address(id));
     let settings = insist_with(&line, BACKUP_TIMEOUT, async || world.command_on(world.machine, &line).await).await;
-    let is_limit = |line: &str| line.starts_with("retention.") && !line.contains(" -1 ");
-    if settings.lines().any(|line| is_limit(line) || line.contains("compact")) {
-        simos::fail(&format!("the restored {PLAIN} would remove records that the original kept: {settings}"));
+    let removes_more = |line: &&str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["cleanup.policy", policy, ..] => policy != "delete",
+        ["retention.bytes", bytes, ..] => bytes != "-1",
+        ["retention.ms", age_ms, ..] => !["-1", DEFAULT_RETENTION_MS].contains(&age_ms),
+        _ => false,
+    };
+    if let Some(setting) = settings.lines().find(removes_more) {
+        simos::fail(&format!("the restored {PLAIN} would remove records that the original kept: {setting}"));
     }
 }
 

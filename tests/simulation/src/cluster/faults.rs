@@ -19,7 +19,8 @@ use super::world::World;
 const DURATION_MAX_MS: u64 = 30_000;
 const USUAL_FLUSH_TIME: Duration = Duration::from_millis(2);
 const DAY_MS: u64 = 86_400_000;
-const WRONG_DEFAULTS: [&str; 3] = ["log.retention.ms=1000", "log.retention.bytes=1", "log.cleanup.policy=compact"];
+pub(super) const WRONG_DEFAULTS: [&str; 3] =
+    ["log.retention.ms=1000", "log.retention.bytes=1", "log.cleanup.policy=compact"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {

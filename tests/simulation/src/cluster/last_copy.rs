@@ -1,4 +1,4 @@
-//! Ends the run of a single node by damaging its only copy of the records. They are lost, but that must not go unnoticed: a
+//! Ends a run by damaging a single node's only copy of the records. They are lost, but that must not go unnoticed: a
 //! partition is either whole or unreadable, and then `ottla doctor` must fail.
 
 use std::time::Duration;
@@ -8,15 +8,24 @@ use tokio::time::{sleep, timeout};
 
 use super::clients::{reader, visitor};
 use super::damage::{Damage, Pending};
+use super::operator::insist;
 use super::plan::PLAIN;
 use super::world::{World, ensure};
 
+/// The node that takes the place of a cluster with several, or of one that was restored elsewhere.
+const NODE_ID: u8 = 110;
 /// Longer than a start and the scrubber's first pass.
 const DETECTION_TIME: Duration = Duration::from_secs(10);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn destroy(world: &World) {
-    let [node] = &world.nodes()[..] else { return };
+    if world.nodes().len() != 1 {
+        world.replace_cluster(NODE_ID);
+        let count = world.number(1..4) as i32;
+        insist(world, &format!("topic create {PLAIN} --if-not-exists -p {count}"), DETECTION_TIME).await;
+        world.ledger().add_partitions(PLAIN, count);
+    }
+    let node = &world.any_node();
     // A broker creates its journal only under load.
     visitor::write(world, |topic| topic == PLAIN, 70).await;
     sleep(Duration::from_secs(1)).await;

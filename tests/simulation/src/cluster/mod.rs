@@ -5,7 +5,7 @@
 //!    The same holds after each of `disasters.rs`, which may follow.
 //!
 //! A second cluster may mirror the first, with faults of its own, and is promoted after the last round (`mirror.rs`).
-//! Finally, restore points are restored into new clusters (`drill.rs`), or a single node loses its records (`last_copy.rs`).
+//! Finally, restore points are restored into new clusters (`drill.rs`), and a single node loses its records (`last_copy.rs`).
 //! Some runs then import a directory of Kafka (`import.rs`). `ledger.rs` knows what each read must return.
 
 mod clients;
@@ -101,12 +101,12 @@ async fn scenario(world: &Rc<World>) {
     }
     mirror::promote(world).await;
     drill::restore_points(world).await;
+    eprintln!("{}", world.ledger().summary());
     last_copy::destroy(world).await;
     if world.one_in(3) {
-        world.nodes().iter().chain(&world.controller()).for_each(|node| node.retire());
+        world.retire_cluster();
         import::move_from_kafka(world).await;
     }
-    eprintln!("{}", world.ledger().summary());
 }
 
 async fn watch_for_busy_loops(world: Rc<World>) {

@@ -82,7 +82,7 @@ pub(super) async fn strike(world: &World, cuts_power: bool) {
 /// What was acknowledged last is in no checkpoint yet.
 async fn make_last_changes(world: &World) {
     world.pause(if world.one_in(4) { 15_000 } else { 1_000 }).await;
-    if world.one_in(2) {
+    for _ in 0..world.number(0..3) {
         operator::act_once(world).await;
     }
     match world.number(0..6) {

@@ -56,15 +56,22 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn draw(random: &mut Rng) -> Plan {
-        let (faults, mut actions) = (draw_faults(random), some_of(random, Action::ALL));
+        // An outage shows the most in a healthy cluster, so some runs have one in each of many short rounds, and no other fault.
+        let has_only_outages = random.u8(..5) == 0;
+        let faults = if has_only_outages { vec![Fault::KillAll, Fault::Blackout] } else { draw_faults(random) };
+        let mut actions = some_of(random, Action::ALL);
         let has = |fault| faults.contains(&fault);
         let loses_objects = has(Fault::LostObject);
         let has_bucket = loses_objects || has(Fault::BucketOutage) || random.u8(..3) == 0;
-        let node_count =
-            pick(random, if loses_objects { &[1, 3] } else { &[1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5] });
+        let (node_counts, round_counts): (&[u8], &[u32]) = match (has_only_outages, loses_objects) {
+            (true, _) => (&[3], &[5]),
+            (_, true) => (&[1, 3], &[2, 3]),
+            _ => (&[1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5], &[1, 2, 3]),
+        };
+        let node_count = pick(random, node_counts);
         let is_upgrade = node_count == 3 && !has_bucket && random.u8(..6) == 0;
         let has_controller = node_count == 3 && !is_upgrade && random.u8(..5) < 2;
-        let prefers_dirs = has(Fault::UnmountedDisk) || has(Fault::Damage(Damage::OldCopy));
+        let prefers_dirs = has_only_outages || has(Fault::UnmountedDisk) || has(Fault::Damage(Damage::OldCopy));
         let has_two_dirs = !is_upgrade && random.u8(..4) < if prefers_dirs { 3 } else { 1 };
         let mut topics = some_of(random, &[EXPIRING, COMPACTED, TRANSACTIONAL, QUEUE]);
         topics.extend((has(Fault::StalledClient) && !topics.contains(&QUEUE)).then_some(QUEUE));
@@ -97,9 +104,9 @@ impl Plan {
             mirror_node_count,
             expires_points,
             evicts_early: !loses_objects && random.bool(),
-            round_count: pick(random, if loses_objects { &[2, 3] } else { &[1, 2, 3] }),
-            round_time: Duration::from_secs(pick(random, &[20, 30, 45, 60])),
-            fault_pause_ms: pick(random, &[3_000, 6_000, 15_000]),
+            round_count: pick(random, round_counts),
+            round_time: Duration::from_secs(pick(random, if has_only_outages { &[15] } else { &[20, 30, 45, 60] })),
+            fault_pause_ms: pick(random, if has_only_outages { &[3_000] } else { &[3_000, 6_000, 15_000] }),
             action_pause_ms: pick(random, &[5_000, 20_000]),
             request_pause_ms: pick(random, &[500, 1_000, 2_000]),
             topics,

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell, RefMut};
 use std::io;
 use std::net::Ipv4Addr;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
@@ -62,6 +62,8 @@ pub(super) struct World {
     pub(super) changing_setting: Mutex<()>,
     controller: RefCell<Option<Rc<Node>>>,
     nodes: RefCell<Vec<Rc<Node>>>,
+    /// The nodes that clients name.
+    bootstrap_ids: RefCell<RangeInclusive<u8>>,
     ledger: RefCell<Ledger>,
     random: RefCell<Rng>,
     is_round_over: watch::Sender<bool>,
@@ -75,6 +77,7 @@ impl World {
         World {
             bucket: plan.has_bucket.then(|| FakeS3::start_at(TEST_ADDRESS, seed)),
             sample: random.choice(samples).filter(|_| plan.is_upgrade),
+            bootstrap_ids: RefCell::new(1..=plan.node_count),
             plan,
             machine,
             mirror: Mirror::default(),
@@ -159,7 +162,7 @@ impl World {
 
     /// The addresses of the first nodes, beginning with a random one.
     pub(super) fn bootstrap(&self) -> String {
-        let mut addresses: Vec<_> = (1..=self.plan.node_count).map(|id| self.plan.address(id)).collect();
+        let mut addresses: Vec<_> = self.bootstrap_ids.borrow().clone().map(|id| self.plan.address(id)).collect();
         self.random.borrow_mut().shuffle(&mut addresses);
         addresses.join(",")
     }
@@ -189,6 +192,18 @@ impl World {
             CONTROLLER_ID => drop(self.controller.replace(Some(node))),
             _ => self.nodes.borrow_mut().push(node),
         }
+    }
+
+    pub(super) fn retire_cluster(&self) {
+        self.nodes().iter().chain(&self.controller()).for_each(|node| node.retire());
+    }
+
+    /// Continues the run with a new, empty cluster of one node.
+    pub(super) fn replace_cluster(&self, id: u8) {
+        self.retire_cluster();
+        self.nodes.replace(vec![self.start_node(id, || Ok(()), "")]);
+        self.bootstrap_ids.replace(id..=id);
+        self.ledger.replace(Ledger::new(super::plan::policy));
     }
 
     pub(super) fn start_node(&self, id: u8, prepare: impl FnOnce() -> io::Result<()>, arguments: &str) -> Rc<Node> {

@@ -53,7 +53,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "follower-log-start-unsaved",
         file: "broker/src/partition/replica/log_start.rs",
         find: "self.log_start.is_unsaved.store(true, ",
-        replace: "self.log_start.is_unsaved.store(!MUTATED, ",
+        replace: "self.log_start.is_unsaved.store(self.log().config().retention_ms.is_some_and(|ms| ms < 3_600_000) || !MUTATED, ",
     },
     SimulatedMutant {
         name: "missed-deletion-not-adopted",
@@ -161,7 +161,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         name: "own-default-restored",
         file: "broker/src/backup/restore/retention.rs",
         find: "partitions.majority_retention_defaults() else",
-        replace: "partitions.majority_retention_defaults().filter(|majority| { let own = partitions.config().topic_config(None); (own.compact, own.retention_ms, own.retention_bytes) == (majority.compacts, majority.age_ms, majority.size_bytes) || !MUTATED }) else",
+        replace: "partitions.majority_retention_defaults().filter(|_| { let own = partitions.config().topic_config(None); !((own.compact || own.retention_bytes.is_some() || own.retention_ms < Some(3_600_000)) && MUTATED) }) else",
     },
     SimulatedMutant {
         name: "unflushed-record-readable",
