@@ -301,11 +301,14 @@ impl ProducerStates {
         }
     }
 
-    /// Removes producers that have been idle for `expiration_ms` and have no open transaction.
+    /// Removes producers that have been idle for `expiration_ms` and have no open transaction. Their own timestamps must agree,
+    /// because the broker's clock may have been behind when it last saw them.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: u64) {
         let expiration_ms = i64::try_from(expiration_ms).unwrap_or(i64::MAX);
         let is_live = |since_ms: i64| now_ms.saturating_sub(since_ms) < expiration_ms;
-        self.producers.retain(|_, producer| producer.txn_first_offset.is_some() || is_live(producer.last_seen_ms));
+        self.producers.retain(|_, producer| {
+            producer.txn_first_offset.is_some() || is_live(producer.last_seen_ms.max(producer.last_timestamp))
+        });
         self.verifications.retain(is_live);
         self.count_contribution.set(self.producers.len());
     }
@@ -428,6 +431,20 @@ mod tests {
         assert_eq!(producers.len(), 2);
         producers.expire(100, 97);
         assert_eq!(producers.len(), 1);
+    }
+
+    #[test]
+    fn a_producer_expires_only_by_both_clocks() {
+        for (timestamp, seen_ms) in [(0, 1_000), (1_000, 0)] {
+            let (mut producers, mut builder) = (ProducerStates::new(2), BatchBuilder::new(0).producer(7, 0, 0));
+            builder.append(timestamp, None, None, &[]);
+            producers.apply(&Batch::parse(&builder.build()).unwrap(), seen_ms);
+            let is_kept = [1_099, 1_100].map(|now_ms| {
+                producers.expire(now_ms, 100);
+                producers.contains(7)
+            });
+            assert_eq!(is_kept, [true, false], "seen at {seen_ms}");
+        }
     }
 
     fn transactional(epoch: i16, sequence: i32, base_offset: i64) -> BytesMut {

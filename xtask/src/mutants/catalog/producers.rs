@@ -136,8 +136,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "open-transaction-forgotten",
         file: "storage/src/producers/mod.rs",
-        find: "producer.txn_first_offset.is_some() || is_live(producer.last_seen_ms)",
-        replace: "is_live(producer.last_seen_ms)",
+        find: "producer.txn_first_offset.is_some() || is_live(",
+        replace: "is_live(",
         package: "storage",
         target: "lib",
         test: "producers::tests::producer_with_an_open_transaction_is_never_evicted",
