@@ -41,6 +41,7 @@ mod topic_partition;
 
 pub use batch_scan::{ScannedBatch, scan_batches};
 pub use batch_validation::AppendOrigin;
+pub use clock::replace_clock;
 pub use config::{LogConfig, SharedLimits};
 pub use deletion::Deletion;
 pub use disk::fail_stop::{LogDirState, OfflineReason};

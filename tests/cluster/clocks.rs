@@ -1,10 +1,12 @@
 //! One node's wrong clock or retention setting expires nothing.
 
-use client::{ClientError, fetch_committed};
+use client::{ClientError, OutgoingRecord, Producer, fetch_committed};
+use protocol::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
+use protocol::records::Codec;
 use test_support::binary_under_test::ottla;
 use test_support::clock_shim::ShiftedClock;
 use test_support::partition_reader::read_partition;
-use test_support::supervisor::Supervisor;
+use test_support::supervisor::{Node, Supervisor, request};
 use test_support::topics::now_ms;
 
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, run, until_logged, until_state};
@@ -19,10 +21,10 @@ const SETTINGS: [&str; 4] = [
 const GROUPS: [&str; 3] = ["a", "b", "c"];
 
 /// Restarts node 1 with a shifted clock, and makes it the leader of its partitions again.
-async fn restart_with_clock(nodes: &mut Supervisor, days_ahead: i64) -> ShiftedClock {
+async fn restart_with_clock(nodes: &mut Supervisor, stop: fn(&mut Node), days_ahead: i64) -> ShiftedClock {
     let clock = ShiftedClock::build(nodes.root(), days_ahead);
     let node = nodes.node(1);
-    node.stop();
+    stop(node);
     node.preload = Some(clock.library.clone());
     node.start();
     nodes.wait_until_healthy().await;
@@ -83,7 +85,7 @@ async fn node_whose_clock_is_ahead_expires_nothing_until_it_is_corrected() {
     one_partition::start(&mut nodes).await;
     let end = produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
     commit_offsets(&mut nodes).await;
-    let clock = restart_with_clock(&mut nodes, 30).await;
+    let clock = restart_with_clock(&mut nodes, Node::stop, 30).await;
     until_logged(&mut nodes, 1, "nothing expires on this node").await;
     await_retention_checks(&mut nodes, "probe", 1).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
@@ -106,7 +108,14 @@ async fn what_a_node_stores_while_its_clock_is_behind_does_not_expire_early() {
     let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["log.message.timestamp.type=LogAppendTime"]].concat());
     one_partition::start(&mut nodes).await;
     commit_offsets(&mut nodes).await;
-    let _clock = restart_with_clock(&mut nodes, -30).await;
+    // Recovery will date this producer. Its own timestamp is too old to keep it.
+    let create =
+        "kafka-topics --create --topic old --replica-assignment 1:2:3 --config message.timestamp.type=CreateTime";
+    run(&mut nodes, create).await;
+    let record = OutgoingRecord { timestamp_ms: now_ms() - 2 * 86_400_000, ..OutgoingRecord::default() };
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
+    producer.send("old", 0, &[record]).await.unwrap();
+    let _clock = restart_with_clock(&mut nodes, Node::kill, -30).await;
     until_logged(&mut nodes, 1, "days behind").await;
     let end = produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
     commit_offsets(&mut nodes).await;
@@ -119,13 +128,16 @@ async fn what_a_node_stores_while_its_clock_is_behind_does_not_expire_early() {
     await_retention_checks(&mut nodes, "probe", 2).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
     assert_offsets_are_kept(&nodes).await.unwrap();
+    let topics = vec![TopicRequest { name: "old".to_owned(), partition_indexes: vec![0] }];
+    let described = request(&nodes.nodes[&1].client_address(), &DescribeProducersRequest { topics }).await.unwrap();
+    assert_eq!(described.topics[0].partitions[0].active_producers.len(), 1, "{described:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn timestamps_do_not_follow_a_clock_that_goes_back_without_a_majority_to_correct_it() {
     let mut nodes = one_partition::prepare(&["log.message.timestamp.type=LogAppendTime"]);
     one_partition::start(&mut nodes).await;
-    let clock = restart_with_clock(&mut nodes, 0).await;
+    let clock = restart_with_clock(&mut nodes, Node::stop, 0).await;
     nodes.node(3).stop();
     until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
     clock.set_days_ahead(-30);

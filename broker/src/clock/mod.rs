@@ -65,10 +65,11 @@ fn system_ms() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }
 
-/// Records the cluster's time for [`wall_ms`].
+/// Records the cluster's time for [`wall_ms`], which then also dates what recovery and truncation rebuild.
 fn set_cluster_time(now_ms: i64, overrules_system_clock: bool) {
     CLUSTER_ORIGIN_MS.store(now_ms.saturating_sub(ORIGIN.elapsed().as_millis() as i64), Ordering::Relaxed);
     IS_OVERRULED.store(overrules_system_clock, Ordering::Relaxed);
+    storage::replace_clock(wall_ms);
 }
 
 /// Sleeps until `deadline`, or forever if there is none.
