@@ -226,8 +226,9 @@ impl ReplicaFetcher {
         retry_due.into_iter().for_each(|key| self.schedule_fetch(key));
     }
 
-    /// Builds an incremental fetch request, or a full request if there is no session yet. A full request does not
-    /// long-poll, because no further fetch can be sent until its response provides the session id.
+    /// Builds an incremental fetch request, or a full request if there is no session. A connection's first request does not
+    /// long-poll, because no further fetch can be sent until its response provides the session id. The others must, because a
+    /// broker that has been removed gets no session.
     async fn build_request(&mut self, session: &mut FetchSession, number: u64) -> FetchRequest {
         let is_full = session.id == 0;
         if is_full {
@@ -269,7 +270,7 @@ impl ReplicaFetcher {
         self.with_waiting_consumers
             .retain(|key| self.followed.get(key).is_some_and(|followed| followed.partition.has_waiting_consumers()));
         let max_wait_ms = match config.replica_fetch_wait_max_ms {
-            _ if is_full => 0,
+            _ if number == 1 => 0,
             max if self.with_waiting_consumers.is_empty() => max,
             max => max.min(CONSUMERS_WAITING_MAX_WAIT_MS),
         };
