@@ -99,7 +99,10 @@ pub(super) async fn register(
                 if is_cluster_member {
                     dir_set.prepare_each(|_, log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
                     quorum.clear_restored_flag().await?;
-                } else if let Some(Err(error)) = marker.as_ref().map(|marker| marker.write(epoch)) {
+                    return Ok(epoch);
+                }
+                reserve_histories(config, dir_set);
+                if let Some(Err(error)) = marker.as_ref().map(|marker| marker.write(epoch)) {
                     // The broker must start on a full disk, or nothing could be deleted from it.
                     warn!(%error, "failed to record the broker epoch; check the disk's free space");
                 }
@@ -190,6 +193,17 @@ fn read_histories(config: &BrokerConfig, dir_set: &DirSet) -> Result<Histories, 
         Ok(())
     })?;
     Ok(histories)
+}
+
+/// Stores an empty history in a standalone node's other directories. One that is full when the node joins a cluster could
+/// not create the file, and would go offline.
+fn reserve_histories(config: &BrokerConfig, dir_set: &DirSet) {
+    for (_, log_dir) in dir_set.opened().filter(|(_, log_dir)| log_dir.path() != config.data_dir()) {
+        if log_dir.incarnations().is_ok_and(|ids| ids.is_empty()) {
+            // The next start tries again.
+            let _ = log_dir.record_incarnations(&[]);
+        }
+    }
 }
 
 /// Stores the incarnation id in the directories before registering, because the process may die before it learns the

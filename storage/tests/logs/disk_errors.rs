@@ -383,7 +383,8 @@ fn segment_whose_deletion_from_a_full_disk_was_interrupted_is_indexed_again() {
 fn incarnations_are_recorded_on_a_full_disk() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, ids) = (open_dir(&disk, path.path()), [1, 2, 3].map(topic_id));
-    dir.record_incarnations(&ids[..1]).unwrap();
+    dir.record_incarnations(&[]).unwrap();
+    assert_eq!(dir.incarnations().unwrap(), []);
     disk.inject(Fault { times: u64::MAX, ..one_time_fault(Operation::Write, ".tmp", ErrorKind::StorageFull) });
     for recorded in [&ids[..], &ids[2..]] {
         dir.record_incarnations(recorded).unwrap();
