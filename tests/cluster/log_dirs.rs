@@ -9,6 +9,7 @@ use test_support::log_dirs::{describe, log_dirs_setting, placement, request_move
 
 use crate::acked_record_checks::check_acknowledged;
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
+use crate::runbook;
 use crate::test_cluster::{PartitionView, TestCluster};
 
 /// Starts three brokers, and returns the directories of each, starting with broker 1.
@@ -114,5 +115,23 @@ async fn directory_that_missed_a_run_is_reported_for_its_own_replicas_only() {
     nodes.until_in_sync(1, TOPIC).await;
     nodes.up[&2].await_line(&["log directory out of date", &format!("replicas={}", count(1))]);
     assert!(!nodes.up[&2].log().contains("the data directory is an older copy"));
+    check_acknowledged(&cluster, TOPIC, &written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_of_a_directory_from_before_its_first_records_is_out_of_date() {
+    let root = tempfile::tempdir().unwrap();
+    let ((mut nodes, dirs), copy) = (start(&root), root.path().join("copy"));
+    nodes.up[&2].pause();
+    runbook::copy(&dirs[1][1], &copy);
+    nodes.up[&2].resume();
+    let (cluster, mut load) = start_load(&nodes).await;
+    load.await_progress().await;
+    let written = load.stop().await;
+    nodes.kill(2);
+    runbook::copy(&copy, &dirs[1][1]);
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["log directory out of date"]);
+    nodes.until_in_sync(1, TOPIC).await;
     check_acknowledged(&cluster, TOPIC, &written).await;
 }

@@ -45,7 +45,7 @@ pub(super) async fn register(
     // Each start stores its incarnation id in the log directories. A directory that lacks the last registered id is out
     // of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
-    let histories = if is_cluster_member { read_histories(config, dir_set)? } else { Histories::new() };
+    let histories = if is_cluster_member { read_histories(quorum, config, dir_set)? } else { Histories::new() };
     let marker = check_epoch_marker(quorum, config)?;
     let mut conflict = String::new();
     for _ in 0..ATTEMPTS_MAX {
@@ -182,12 +182,18 @@ impl DirHistory {
     }
 }
 
-fn read_histories(config: &BrokerConfig, dir_set: &DirSet) -> Result<Histories, StorageError> {
-    let mut histories = Histories::new();
+fn read_histories(quorum: &Quorum, config: &BrokerConfig, dir_set: &DirSet) -> Result<Histories, StorageError> {
+    let (image, mut histories) = (quorum.image(), Histories::new());
     dir_set.prepare_each(|position, log_dir| {
         let (incarnations, is_metadata_dir) = (log_dir.incarnations()?, log_dir.path() == config.data_dir());
-        // A directory that was added or replaced has no history to be out of date with.
-        if !incarnations.is_empty() || is_metadata_dir || !log_dir.partitions()?.is_empty() {
+        // A directory that was added or replaced has no history to be out of date with. A copy from before its first records
+        // looks the same, except that replicas are assigned to it.
+        let is_assigned = |local: Replica| dir_set.dir_of((local.topic_id, local.partition.index)) == Some(position);
+        if !incarnations.is_empty()
+            || is_metadata_dir
+            || !log_dir.partitions()?.is_empty()
+            || image.topics().flat_map(|topic| replicated_partitions(topic, config.node_id)).any(is_assigned)
+        {
             histories.insert(position, DirHistory { incarnations, was_clean: log_dir.was_clean(), is_metadata_dir });
         }
         Ok(())
