@@ -1,7 +1,9 @@
 //! Lost objects of tiered topics.
 
+use archive::{Archive, KeyRing, Manifest, NewBlock, SliceKey};
+use bucket::Bucket;
 use client::Cluster;
-use test_support::backup::{TIERED, assert_fails, await_eviction, run, wait_until};
+use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::FakeS3;
 use test_support::topics::create_topic;
@@ -24,7 +26,7 @@ async fn start_with_both_copies(url: &str, settings: &[&str]) -> (BrokerProcess,
 /// The keys of the slices, by their end and start offsets.
 fn slices(store: &FakeS3) -> Vec<(i64, i64, String)> {
     let offsets = |key: String| {
-        let offsets = archive::SliceKey::parse(key.strip_prefix("backup/").unwrap()).unwrap().offsets;
+        let offsets = SliceKey::parse(key.strip_prefix("backup/").unwrap()).unwrap().offsets;
         (offsets.end, offsets.start, key)
     };
     let mut slices: Vec<_> = keys(store, "slices").into_iter().map(offsets).collect();
@@ -132,4 +134,47 @@ async fn a_full_backup_fails_if_it_cannot_replace_a_corrupt_object() {
     let segment = std::fs::File::options().write(true).open(broker.data_dir().join(format!("events-0/{:020}.log", 0)));
     std::os::unix::fs::FileExt::write_all_at(&segment.unwrap(), b"damage", 1000).unwrap();
     assert_fails(&broker.address, "backup now --full", "ottla: cannot check tiered storage");
+}
+
+#[tokio::test]
+async fn a_slice_that_was_never_committed_does_not_stand_in_for_a_lost_one() {
+    let (store, url) = store();
+    let (mut broker, cluster) = start_with_both_copies(&url, &[]).await;
+    let (batches, (.., newest)) =
+        (fetch(&cluster, 12, &[("events", 0)]).await.remove(0), slices(&store).pop().unwrap());
+    broker.crash();
+    let newest_content = store.object(&newest).unwrap();
+    keys(&store, "slices").iter().for_each(|key| store.remove(key));
+
+    let block = NewBlock::new(0, batches.records.unwrap().chunks().to_vec(), &[]).unwrap();
+    let committed = SliceKey::parse(newest.strip_prefix("backup/").unwrap()).unwrap();
+    let key = SliceKey { offsets: block.offsets.clone(), ..committed }.to_string();
+    let archive = Archive::new(Bucket::in_memory(), KeyRing::default(), 0);
+    let object = Manifest::default().append_slice(&mut Default::default(), archive.writer(key.clone()), vec![block], 0);
+    archive.put(object).await.unwrap();
+    store.set_object(&format!("backup/{key}"), archive.bucket().get(&key, 0..u64::MAX).await.unwrap().to_vec());
+
+    let broker = broker.restart_with(&["log.local.retention.ms=1"]);
+    await_eviction(&broker, "events");
+    store.set_object(&newest, newest_content);
+    let (_broker, cluster) = connect(broker.restart()).await;
+    assert_records(&cluster, "events", 0..300).await;
+}
+
+#[tokio::test]
+async fn retention_by_size_keeps_records_that_were_uploaded_again() {
+    let (store, url) = store();
+    let (broker, cluster) = start_with_both_copies(&url, &[]).await;
+    run(&broker.address, EVICT);
+    await_eviction(&broker, "events");
+    run(&broker.address, "config set --topic events local.retention.ms=-2");
+    produce(&cluster, "events", 0, 300..600).await;
+    run(&broker.address, "backup now");
+    keys(&store, "slices").iter().for_each(|key| store.remove(key));
+    let (broker, cluster) = connect(broker.restart()).await;
+    broker.await_line(&["uploaded records again", "last=599"]);
+    run(&broker.address, "topic purge events --partition 0 --before 300");
+    run(&broker.address, "config set --topic events retention.bytes=1500000");
+    wait_until("retention by size applies", || offset_at(&broker.address, "events", "earliest") > Some(300));
+    assert_records(&cluster, "events", 450..600).await;
 }

@@ -22,13 +22,22 @@ pub struct ExtentCursor {
     archive: Archive,
     /// The unvisited extents with their depths, the next one last.
     stack: Vec<(Extent, u16)>,
+    salvages: bool,
 }
 
 impl ExtentCursor {
     /// Visits the part of `backup` within `offsets`.
     pub fn new(archive: &Archive, backup: &PartitionBackup, offsets: &Range<i64>) -> ExtentCursor {
         let root = Extent::root(backup).and_then(|root| root.clamp(offsets));
-        ExtentCursor { archive: archive.clone(), stack: root.map(|root| (root, 0)).into_iter().collect() }
+        let stack = root.map(|root| (root, 0)).into_iter().collect();
+        ExtentCursor { archive: archive.clone(), stack, salvages: true }
+    }
+
+    /// Takes all offsets of a damaged manifest for lost. The one that would stand in for it may belong to an upload that was
+    /// never committed, and so name other objects than a broker that has cached the damaged one.
+    #[must_use]
+    pub fn without_salvage(self) -> ExtentCursor {
+        ExtentCursor { salvages: false, ..self }
     }
 
     /// Returns the next extent of records that `matches`. Manifests that do not match are skipped without being read.
@@ -45,7 +54,7 @@ impl ExtentCursor {
             } else if depth == DEPTH_MAX {
                 return Err(ArchiveError::corrupt(&extent.block.key, "its manifests are nested too deeply"));
             }
-            let children = self.archive.children(&extent).await?;
+            let children = self.archive.children(&extent, self.salvages).await?;
             self.stack.extend(children.into_iter().rev().map(|child| (child, depth + 1)));
         }
         Ok(None)

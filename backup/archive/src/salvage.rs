@@ -28,14 +28,14 @@ fn order(key: &str) -> Option<(i64, i64, u64, Uuid)> {
 
 impl Archive {
     /// Returns the extents that `parent` points to. If its manifest is damaged, the offsets that no other manifest has
-    /// get an extent that points to the damage, so reading them fails.
-    pub(crate) async fn children(&self, parent: &Extent) -> Result<Vec<Extent>, ArchiveError> {
+    /// get an extent that points to the damage, so reading them fails. Without `salvages`, all its offsets do.
+    pub(crate) async fn children(&self, parent: &Extent, salvages: bool) -> Result<Vec<Extent>, ArchiveError> {
         match self.manifest(&parent.block).await {
             Ok(manifest) => return Ok(manifest.within(&parent.block, &parent.offsets)),
             Err(error) if !error.is_damage() => return Err(error),
             Err(_) => {}
         }
-        let earlier = self.earlier_manifest(&parent.block).await?;
+        let earlier = if salvages { self.earlier_manifest(&parent.block).await? } else { Arc::default() };
         let mut children: Vec<_> = earlier.extents.iter().filter_map(|child| child.clamp(&parent.offsets)).collect();
         // No object has this size, so an audit reports these offsets even if only the object's content is wrong.
         let lost = Extent { level: 0, object_bytes: Some(u64::MAX), ..parent.clone() };

@@ -11,10 +11,10 @@ use super::error::BackupError;
 use crate::partition::Partition;
 use crate::remote::BLOCK_BYTES;
 
-/// The approximate size of the batches at `offsets`.
+/// The size of the batches at `offsets`. It is too small if a segment is removed meanwhile.
 pub(super) fn size_bytes(partition: &Partition, offsets: &Range<i64>) -> usize {
-    let log = partition.log();
-    log.bytes_below(offsets.end).saturating_sub(log.bytes_below(offsets.start)) as usize
+    let earlier_bytes = partition.log().bytes_below(offsets.start);
+    partition.log().bytes_below(offsets.end).saturating_sub(earlier_bytes) as usize
 }
 
 /// Reads the first block of `offsets`, and verifies its batches. Returns `None` if compaction has left none there.

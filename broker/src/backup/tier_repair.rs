@@ -17,10 +17,12 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::error::BackupError;
+use super::log_reader::size_bytes;
 use super::service::Backup;
 use super::slices::{SLICES_PER_COMMIT, Uploader, committed, put_slice, read_slice};
 use crate::clock::wall_ms;
 use crate::cluster::new_id;
+use crate::memory::blocking;
 use crate::mutex::lock;
 use crate::partition::{Partition, PartitionKey, TierCheck};
 use crate::remote::{Activity, BLOCK_BYTES};
@@ -106,13 +108,13 @@ async fn check(uploader: &Uploader, partition: &Arc<Partition>) -> Result<(), Ba
 }
 
 /// Advances the check to its end, or to the first damaged records that the log has. Returns as many of those as one repair
-/// takes, in the form of one extent.
+/// takes.
 async fn find_damage(
     uploader: &Uploader,
     partition: &Partition,
     check: TierCheck,
     tier: &PartitionBackup,
-) -> Result<Option<Extent>, BackupError> {
+) -> Result<Option<Range<i64>>, BackupError> {
     let (archive, log) = (&uploader.remote.archive.with_empty_cache(), partition.log());
     let offsets = check.next_offset.max(log.log_start_offset())..tier.end_offset.min(log.log_end_offset());
     if !offsets.is_empty() {
@@ -120,13 +122,14 @@ async fn find_damage(
         uploader.bucket_check.generation().await?;
     }
     let blocks_max = SLICES_PER_COMMIT * uploader.slice_bytes / BLOCK_BYTES;
-    let (mut cursor, mut damaged, mut intact) = (ExtentCursor::new(archive, tier, &offsets), Vec::new(), None);
+    let mut cursor = ExtentCursor::new(archive, tier, &offsets).without_salvage();
+    let (mut damaged, mut intact) = (Vec::new(), None);
     while damaged.len() < blocks_max
         && let Some(extent) = cursor.find(|_| true).await?
     {
         let object = extent.object_bytes.filter(|_| !check.reads_records).map(|size| (extent.block.key.clone(), size));
         if !(object.is_some() && object == intact || archive.is_intact(&extent, check.reads_records).await?) {
-            damaged.push(extent);
+            damaged.push(extent.offsets);
         } else if !damaged.is_empty() {
             break;
         } else if partition.advance_tier_check(check, Some(extent.offsets.end)) {
@@ -138,19 +141,21 @@ async fn find_damage(
     if damaged.is_empty() {
         partition.advance_tier_check(check, None);
     }
-    Ok(damaged.into_iter().reduce(|first, next| Extent { offsets: first.offsets.start..next.offsets.end, ..first }))
+    Ok(damaged.into_iter().reduce(|first, next| first.start..next.end))
 }
 
-/// Uploads the first of the `damaged` records and commits them. Returns the offset at which the check continues.
+/// Uploads the first of the damaged `offsets` and commits them. Returns the offset at which the check continues.
 async fn repair(
     uploader: &Uploader,
     partition: &Arc<Partition>,
     tier: &PartitionBackup,
-    damaged: Extent,
+    mut offsets: Range<i64>,
 ) -> Result<i64, BackupError> {
-    let (generation, mut offsets, mut extents) =
-        (uploader.bucket_check.generation().await?, damaged.offsets, Vec::<Extent>::new());
+    let (generation, mut extents) = (uploader.bucket_check.generation().await?, Vec::<Extent>::new());
     let (_, point_number) = position_in_isr(uploader, partition, &offsets)?;
+    // A damaged extent may start before the log does, so its position would make retention by size delete too early.
+    let later_bytes = blocking(|| size_bytes(partition, &(offsets.start..tier.end_offset)));
+    let start_position = tier.end_position.saturating_sub(later_bytes as u64);
     let mut key = SliceKey {
         generation: &generation,
         partition: partition.id(),
@@ -168,7 +173,7 @@ async fn repair(
         let (mut object, first_new) = (uploader.remote.archive.writer(key.to_string()), extents.len());
         uploader.encode(|| {
             for block in blocks {
-                let position = extents.last().map_or(damaged.positions.start, |last| last.positions.end);
+                let position = extents.last().map_or(start_position, |last| last.positions.end);
                 extents.push(block.write(&mut object, position, wall_ms()));
             }
         });

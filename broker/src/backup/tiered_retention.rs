@@ -11,6 +11,7 @@ use state::cluster::{BackupChange, PartitionBackup};
 use tokio::time::sleep;
 
 use super::error::BackupError;
+use super::log_reader::size_bytes;
 use super::slices::Uploader;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
@@ -49,9 +50,8 @@ async fn apply(uploader: &Uploader, partition: &Arc<Partition>, tier: &Partition
         .zip(retention_ms)
         .map_or(i64::MIN, |(now_ms, age_ms)| now_ms.saturating_sub_unsigned(age_ms));
     let excess_bytes = retention_bytes.map_or(0, |limit| {
-        let local_bytes =
-            blocking(|| partition.log().size_bytes().saturating_sub(partition.log().bytes_below(tier.end_offset)));
-        (tier.end_position + local_bytes).saturating_sub(limit)
+        let local_bytes = blocking(|| size_bytes(partition, &(tier.end_offset..i64::MAX)));
+        (tier.end_position + local_bytes as u64).saturating_sub(limit)
     });
     let is_retained =
         |extent: &Extent| !config.delete || extent.newest_ms >= oldest_ms && extent.positions.end > excess_bytes;
