@@ -205,9 +205,10 @@ fn read_histories(quorum: &Quorum, config: &BrokerConfig, dir_set: &DirSet) -> R
 /// not create the file, and would go offline.
 fn reserve_histories(config: &BrokerConfig, dir_set: &DirSet) {
     for (_, log_dir) in dir_set.opened().filter(|(_, log_dir)| log_dir.path() != config.data_dir()) {
-        if log_dir.incarnations().is_ok_and(|ids| ids.is_empty()) {
-            // The next start tries again.
-            let _ = log_dir.record_incarnations(&[]);
+        if log_dir.incarnations().is_ok_and(|ids| ids.is_empty())
+            && let Err(error) = log_dir.record_incarnations(&[])
+        {
+            warn!(%error, "failed to prepare a log directory for a cluster; free some space before adding nodes");
         }
     }
 }
