@@ -268,7 +268,7 @@ async fn reset_or_deletion_that_was_sent_to_an_earlier_coordinator_is_refused() 
             connection.send_version(&request, 0).await.unwrap().error_code
         };
         let from_earlier_release = send(RESET, 0).await;
-        assert!(send(RESET, 1).await.is_error() && send(DELETE, 1).await.is_error());
+        assert_eq!([send(RESET, 1).await, send(DELETE, 1).await], [ErrorCode::NOT_COORDINATOR; 2]);
         if [from_earlier_release, send(DELETE, 1_000).await] == [ErrorCode::NONE; 2] {
             break;
         }

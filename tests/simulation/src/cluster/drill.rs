@@ -128,14 +128,18 @@ async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Dur
 async fn check_retention(world: &World, id: u8) {
     let line = format!("config show --topic {PLAIN} --all -b {}", world.plan.address(id));
     let settings = insist_with(&line, BACKUP_TIMEOUT, async || world.command_on(world.machine, &line).await).await;
-    let removes_more = |line: &&str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        ["cleanup.policy", policy, ..] => policy != "delete",
-        ["retention.bytes", bytes, ..] => bytes != "-1",
-        ["retention.ms", age_ms, ..] => !["-1", DEFAULT_RETENTION_MS].contains(&age_ms),
-        _ => false,
-    };
-    if let Some(setting) = settings.lines().find(removes_more) {
-        simos::fail(&format!("the restored {PLAIN} would remove records that the original kept: {setting}"));
+    let harmless: [(&str, &[&str]); 3] = [
+        ("cleanup.policy", &["delete"]),
+        ("retention.bytes", &["-1"]),
+        ("retention.ms", &["-1", DEFAULT_RETENTION_MS]),
+    ];
+    for (name, values) in harmless {
+        let value = settings.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
+        if value.is_none_or(|value| !values.contains(&value)) {
+            simos::fail(&format!(
+                "the restored {PLAIN} would remove records that the original kept: {name} is {value:?}"
+            ));
+        }
     }
 }
 
