@@ -76,9 +76,10 @@ impl Progress {
         })
     }
 
-    /// The offset below which the copy may delete its records because the source has.
-    pub(super) fn deleted_below(&self) -> i64 {
-        let is_doubtful = self.findings.vanished.is_some_and(|(_, source_start)| self.source_start <= source_start);
+    /// The offset below which a copy that starts at `log_start` may delete its records because the source has.
+    pub(super) fn deleted_below(&self, log_start: i64) -> i64 {
+        let kept = self.findings.vanished.filter(|(copy_end, _)| log_start < *copy_end);
+        let is_doubtful = kept.is_some_and(|(_, source_start)| self.source_start <= source_start);
         if is_doubtful { 0 } else { self.source_start }
     }
 
@@ -136,6 +137,13 @@ impl Progress {
 mod tests {
     use super::*;
     use crate::partition::fixture::Fixture;
+
+    #[test]
+    fn copy_follows_the_sources_start_again_once_it_has_none_of_the_vanished_records() {
+        let findings = SourceFindings { vanished: Some((8, 12)), ..SourceFindings::default() };
+        let progress = Progress { source_start: 12, findings, ..Progress::default() };
+        assert_eq!([7, 8].map(|log_start| progress.deleted_below(log_start)), [0, 12]);
+    }
 
     #[test]
     fn answer_that_was_held_up_does_not_show_that_the_copy_is_complete() {

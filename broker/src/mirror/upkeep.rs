@@ -60,7 +60,8 @@ async fn record_findings(mirrors: &Mirrors, led: &LedPartition) {
 }
 
 async fn follow_log_start(mirrors: &Mirrors, led: &LedPartition) {
-    let (partition, source_start) = (Arc::clone(&led.partition), lock(&led.progress).deleted_below());
+    let partition = Arc::clone(&led.partition);
+    let source_start = lock(&led.progress).deleted_below(partition.log_start_offset());
     let offset = partition.deletable_end_offset(source_start);
     if offset <= partition.log_start_offset()
         || delete_tiered_records(&mirrors.cluster, &partition, offset).await.is_err()
