@@ -153,10 +153,12 @@ fn refuses_to_start(node: &Node) -> bool {
     // A node whose cluster ID is damaged keeps waiting for its cluster, and logs this remedy. So do its peers.
     let has_wrong_id = node.last_lines(20).contains("give it an empty data directory")
         && !node.process().output().contains(" INFO ready ");
-    // A node that had lost all else has used a bare mount point, and an empty disk now hides that.
-    let has_hidden_dir =
-        node.is_running() && node.process().output().contains("an empty file system is mounted over it");
-    node.failures.get() >= REFUSALS_MAX || has_wrong_id || has_hidden_dir
+    // A node that had lost all else has used a bare mount point, and an empty disk now hides that. Or both files that
+    // identify a directory are damaged.
+    let has_unusable_dir = ["an empty file system is mounted over it", "an ID is missing"]
+        .iter()
+        .any(|reason| node.is_running() && node.process().output().contains(reason));
+    node.failures.get() >= REFUSALS_MAX || has_wrong_id || has_unusable_dir
 }
 
 pub(super) fn require(is_met: bool, what: String) -> Result<(), ClientError> {
