@@ -48,7 +48,11 @@ async fn start_with_records() -> (Supervisor, i64) {
 }
 
 async fn delete(nodes: &Supervisor, leader: i32, timeout_ms: i32) -> Result<(), String> {
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: START }];
+    delete_below(nodes, leader, START, timeout_ms).await
+}
+
+async fn delete_below(nodes: &Supervisor, leader: i32, offset: i64, timeout_ms: i32) -> Result<(), String> {
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
     let topics = vec![DeleteRecordsTopic { name: TOPIC.into(), partitions }];
     let response =
         request(&nodes.nodes[&leader].client_address(), &DeleteRecordsRequest { topics, timeout_ms }).await?;
@@ -67,15 +71,22 @@ async fn deletion_survives_when_the_followers_return_first() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn elected_replica_repeats_a_deletion_that_it_missed() {
+async fn elected_replica_repeats_each_deletion_that_it_missed() {
     let (mut nodes, end) = start_with_records().await;
     nodes.node(1).stop();
     until_state(&mut nodes, 2, |leader, isr| leader == 2 && isr.len() == 2).await;
+    nodes.wait_until("some records are deleted", async |nodes| delete_below(nodes, 2, 2, 4_000).await).await;
+    let checkpoint = nodes.node(3).data_dir.join("log-start-offset-checkpoint");
+    let outdated = fs::read(&checkpoint).unwrap();
     nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 2, 4_000).await).await;
     nodes.kill_all();
+    fs::write(checkpoint, outdated).unwrap();
     [1, 3].into_iter().for_each(|id| nodes.node(id).start());
     // Both logs end at the same offset, so the preferred replica wins.
     until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 2..end);
+    nodes.node(2).start();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 3).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
 }
 

@@ -30,10 +30,10 @@ pub(in crate::partition) struct LogStartState {
 struct MissedDeletions {
     /// The brokers whose replicas have seen every acknowledged deletion, and have not fetched from this one yet.
     informed: Vec<i32>,
-    /// How many more of them must report a higher log start offset.
-    witnesses_needed: u8,
-    /// The lowest of those offsets.
-    log_start: i64,
+    /// How many of them must report a higher log start offset.
+    witnesses_needed: usize,
+    /// Those offsets, the highest first. A replica that has lost its checkpoint reports less than a later one may.
+    reported: Vec<i64>,
     /// The log end offset at that time. Later offsets belong to records that no earlier leader can have deleted.
     end_offset: i64,
 }
@@ -83,30 +83,27 @@ impl Partition {
         self.log_start.is_electable.store(is_electable, Ordering::Release);
         let witnesses_needed = if is_electable { 2 } else { 1 };
         let missed =
-            MissedDeletions { informed, witnesses_needed, log_start: i64::MAX, end_offset: self.log_end_offset() };
+            MissedDeletions { informed, witnesses_needed, reported: Vec::new(), end_offset: self.log_end_offset() };
         *lock(&self.log_start.missed) = Some(missed).filter(|_| state.leader == NO_LEADER);
     }
 
     /// On the leader, repeats a deletion that it missed and that `follower` has seen. The follower's log must match this one.
     pub(super) fn adopt_log_start(self: &Arc<Self>, follower: i32, log_start: i64) {
-        let is_confirmed = |missed: &mut MissedDeletions| {
+        let own_start = self.log().log_start_offset();
+        let confirm = |missed: &mut MissedDeletions| {
             // Only a follower's first fetch tells what it knew before the election.
             let is_first = missed.informed.extract_if(.., |id| *id == follower).count() > 0;
             // The local log of a tiered partition starts wherever its replica has evicted.
-            if is_first
-                && (self.log().log_start_offset() + 1..=missed.end_offset).contains(&log_start)
-                && !self.is_tiering_enabled()
-            {
-                // A deletion also removes the leader epochs, which have a file of their own.
-                let has_deleted_too = self.log().epoch_for_offset(log_start - 1).is_none();
-                missed.witnesses_needed = if has_deleted_too { 0 } else { missed.witnesses_needed - 1 };
-                missed.log_start = missed.log_start.min(log_start);
+            if !is_first || !(own_start + 1..=missed.end_offset).contains(&log_start) || self.is_tiering_enabled() {
+                return None;
             }
-            missed.witnesses_needed == 0
+            missed.reported.insert(missed.reported.partition_point(|other| *other > log_start), log_start);
+            // A deletion also removes the leader epochs, which have a file of their own.
+            let has_deleted_too = self.log().epoch_for_offset(log_start - 1).is_none();
+            if has_deleted_too { Some(log_start) } else { missed.reported.get(missed.witnesses_needed - 1).copied() }
         };
-        let Some(MissedDeletions { log_start, .. }) = lock(&self.log_start.missed).take_if(is_confirmed) else {
-            return;
-        };
+        let confirmed = lock(&self.log_start.missed).as_mut().and_then(confirm);
+        let Some(log_start) = confirmed.filter(|offset| *offset > own_start) else { return };
         let adopt = || -> Result<(), StorageError> {
             self.delete_records(log_start, Trim::PeerStart(log_start))?;
             self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log()))

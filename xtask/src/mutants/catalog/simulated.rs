@@ -58,8 +58,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "missed-deletion-not-adopted",
         file: "broker/src/partition/replica/log_start.rs",
-        find: "            missed.witnesses_needed == 0\n",
-        replace: "            missed.witnesses_needed == 0 && !(MUTATED && { missed.informed.clear(); true })\n",
+        find: "*offset > own_start",
+        replace: "*offset > own_start && !MUTATED",
     },
     SimulatedMutant {
         name: "damage-taken-for-torn-write",
