@@ -79,7 +79,8 @@ impl Pending {
         let is_replaced = matches!(damage, Damage::OldFile | Damage::OldCopy);
         let _hold = interrupt(world, node, !is_replaced && damage != Damage::EmptyDisk).await;
         // Only a checkpoint shows that whole batches are missing, and a crash may come before it (ARCHITECTURE.md).
-        let has_records = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "log") || path.is_dir();
+        let has_records =
+            |path: &PathBuf| kind_of(path).ends_with(".log") || path.ends_with("ottla-journal") || path.is_dir();
         // A broker that is stopped before it is ready writes none either.
         let has_checkpoint =
             node.process().exit() == Some(Exit::Code(0)) && node.process().output().contains(" INFO ready ");
