@@ -178,3 +178,19 @@ async fn retention_by_size_keeps_records_that_were_uploaded_again() {
     wait_until("retention by size applies", || offset_at(&broker.address, "events", "earliest") > Some(300));
     assert_records(&cluster, "events", 450..600).await;
 }
+
+#[tokio::test]
+async fn a_damaged_read_is_reported_until_its_records_are_no_longer_needed() {
+    let (store, url) = store();
+    let (broker, _) = start_with_both_copies(&url, &[]).await;
+    run(&broker.address, EVICT);
+    await_eviction(&broker, "events");
+    let (lost_end, _, key) = slices(&store).remove(0);
+    store.remove(&key);
+    let (broker, cluster) = connect(broker.restart()).await;
+    fetch(&cluster, 12, &[("events", 7)]).await;
+    broker.await_line(&["ERROR", "events-0 at offset 7"]);
+    assert_fails(&broker.address, "doctor", "cannot read from tiered storage");
+    run(&broker.address, &format!("topic purge events --partition 0 --before {lost_end}"));
+    broker.await_line(&["backup problem resolved", "cannot read from tiered storage"]);
+}

@@ -42,6 +42,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
     loop {
         sleep(SCAN_INTERVAL.min(backup.cluster.config().log_retention_check_interval)).await;
         report_read_damage(&backup, &mut reported).await;
+        backup.remote.blocks.recheck_damaged_read(&backup.cluster.image()).await;
         let (requested, _) = *lock(&uploader.full_checks);
         let mut due = backup.cluster.partitions().all();
         due.retain(|partition| partition.tier().is_some() && partition.tier_check().is_some());

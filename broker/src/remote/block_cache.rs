@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use archive::{Archive, ArchiveError, ExtentCursor, RecordBlock};
 use protocol::{ErrorCode, Uuid};
-use state::cluster::PartitionBackup;
+use state::cluster::{Image, PartitionBackup, PartitionId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -66,6 +66,14 @@ impl Entry {
 
 type Entries = Vec<Arc<Entry>>;
 
+#[derive(Clone, PartialEq, Eq)]
+struct DamagedRead {
+    key: (Uuid, i32),
+    offset: i64,
+    object: String,
+    subject: String,
+}
+
 pub(crate) struct BlockCache {
     archive: Archive,
     entries: Mutex<HashMap<(Uuid, i32), Entries>>,
@@ -77,6 +85,7 @@ pub(crate) struct BlockCache {
     stats: Arc<RemoteStats>,
     /// The partitions in which a read has found damage.
     damaged: Mutex<BTreeSet<(Uuid, i32)>>,
+    last_damaged_read: Mutex<Option<DamagedRead>>,
 }
 
 impl BlockCache {
@@ -96,6 +105,7 @@ impl BlockCache {
             problems: Arc::clone(problems),
             stats: Arc::clone(stats),
             damaged: Mutex::default(),
+            last_damaged_read: Mutex::default(),
         })
     }
 
@@ -112,6 +122,21 @@ impl BlockCache {
     /// Returns the partitions in which reads have found damage since the last call.
     pub(crate) fn take_damaged(&self) -> BTreeSet<(Uuid, i32)> {
         std::mem::take(&mut lock(&self.damaged))
+    }
+
+    /// Ends the report of a damaged read once its records have been uploaded again or deleted. No consumer may try them again.
+    pub(crate) async fn recheck_damaged_read(&self, image: &Image) {
+        let last = lock(&self.last_damaged_read).clone();
+        let Some(read) = last.filter(|_| self.problems.has(Activity::TieredReads)) else { return };
+        let backup = image.partition_backup(PartitionId { topic_id: read.key.0, partition: read.key.1 });
+        let offsets = read.offset..read.offset + 1;
+        let found =
+            ExtentCursor::new(&self.archive, &backup.cloned().unwrap_or_default(), &offsets).find(|_| true).await;
+        if found.is_ok_and(|extent| extent.is_none_or(|extent| extent.block.key != read.object))
+            && lock(&self.last_damaged_read).take_if(|last| *last == read).is_some()
+        {
+            self.problems.clear(Activity::TieredReads, &read.subject);
+        }
     }
 
     /// Returns the block that covers `offset`, or starts its download.
@@ -204,11 +229,13 @@ impl BlockCache {
                 self.stats.add(topic_id, RemoteCounter::FetchBytes, block.batches.len() as u64);
                 self.problems.clear(Activity::TieredReads, &subject);
             }
-            Err(error) if error.is_damage() => {
+            Err(error @ (ArchiveError::Missing { key: object } | ArchiveError::Corrupt { key: object, .. })) => {
                 lock(&self.damaged).insert(request.key);
                 let remedy =
                     "put the object back, or move the consumers past it; `ottla backup verify` lists its offsets";
                 self.problems.report(Activity::TieredReads, &subject, format!("{subject}: {error}; {remedy}"));
+                let read = DamagedRead { key: request.key, offset, object: object.clone(), subject };
+                *lock(&self.last_damaged_read) = Some(read);
             }
             Err(error) => self.problems.report(Activity::TieredReads, "", error.to_string()),
         }
