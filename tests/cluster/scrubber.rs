@@ -4,13 +4,17 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
+use client::{Acks, Producer};
 use protocol::ErrorCode;
+use protocol::records::Codec;
+use rustix::process::Signal;
 use test_support::binary_under_test::ottla;
 use test_support::broker_process::BrokerProcess;
 use test_support::topics;
 
 use crate::acked_record_checks::check_replicas;
 use crate::direct_requests::{ACKS_ALL, ReplicaClient, eventually, metric};
+use crate::one_partition::{self, RECORD_BYTES, produce, until_logged, until_state};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "scrubbed";
@@ -122,4 +126,26 @@ async fn replicas_that_are_all_corrupt_at_different_offsets_repair_each_other() 
     }
     nodes.up.values().for_each(BrokerProcess::resume);
     until_repaired(&nodes, &intact).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_that_a_truncation_runs_into_is_repaired_without_the_scrubber() {
+    let mut nodes = one_partition::prepare(&["ottla.log.scrub.bytes.per.second=0"]);
+    one_partition::start(&mut nodes).await;
+    produce(&nodes, one_partition::TOPIC, 10, RECORD_BYTES).await;
+    let (cluster, record) = (nodes.client().await, [topics::current_record_of_size(RECORD_BYTES)]);
+    let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
+    producer.send(one_partition::TOPIC, 0, &record).await.unwrap();
+    [2, 3].into_iter().for_each(|id| nodes.node(id).signal(Signal::STOP));
+    // The first ones still answer the followers' pending fetches.
+    for _ in 0..4 {
+        producer.send(one_partition::TOPIC, 0, &record).await.unwrap();
+    }
+    nodes.node(1).signal(Signal::STOP);
+    let segment = nodes.node(1).data_dir.join(format!("{}-0/{:020}.log", one_partition::TOPIC, 0));
+    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(&[0; 100], 0).unwrap();
+    [2, 3].into_iter().for_each(|id| nodes.node(id).signal(Signal::CONT));
+    until_state(&mut nodes, 2, |leader, _| leader > 1).await;
+    nodes.node(1).signal(Signal::CONT);
+    until_logged(&mut nodes, 1, "replica repaired").await;
 }

@@ -16,7 +16,7 @@ use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{BrokerIncarnation, MetadataVersion};
 use state::replica::{EpochEnd, LeaderResponse};
-use storage::AppendError;
+use storage::{AppendError, StorageError};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
@@ -439,6 +439,11 @@ impl ReplicaFetcher {
                         error!(%partition, %error, "failed to append records from the leader; retrying");
                     } else {
                         debug!(%partition, %error, "appending records from the leader failed again");
+                    }
+                    // No retry gets past damage in this replica's own log, and the scrubber may take a day to find it.
+                    if let AppendError::Storage(damage @ StorageError::Corrupt { .. }) = &error {
+                        let (topic_id, index) = partition.key();
+                        self.cluster.partitions().report_corruption(topic_id, index, &damage.to_string());
                     }
                     failed_appends.push(FailedAppend::new(partition.key(), &error));
                     self.back_off(partition.key());
