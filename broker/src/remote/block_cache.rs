@@ -124,7 +124,7 @@ impl BlockCache {
         std::mem::take(&mut lock(&self.damaged))
     }
 
-    /// Ends the report of a damaged read once its records have been uploaded again or deleted. No consumer may try them again.
+    /// Ends the report of a damaged read once its records have been uploaded again or deleted. Its consumer may have left.
     pub(crate) async fn recheck_damaged_read(&self, image: &Image) {
         let last = lock(&self.last_damaged_read).clone();
         let Some(read) = last.filter(|_| self.problems.has(Activity::TieredReads)) else { return };
