@@ -33,8 +33,8 @@ impl ExtentCursor {
         ExtentCursor { archive: archive.clone(), stack, salvages: true }
     }
 
-    /// Takes all offsets of a damaged manifest for lost. The one that would stand in for it may belong to an upload that was
-    /// never committed, and so name other objects than a broker that has cached the damaged one.
+    /// Treats all offsets of a damaged manifest as lost. An earlier manifest may come from an upload that was never committed,
+    /// so its objects can be intact while those that the damaged one names are lost.
     #[must_use]
     pub fn without_salvage(self) -> ExtentCursor {
         ExtentCursor { salvages: false, ..self }
