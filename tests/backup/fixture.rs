@@ -8,6 +8,7 @@ use std::process::Command;
 use client::{Acks, Cluster, Consumer, OutgoingRecord, Producer, TopicPartition};
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::records::Codec;
+use tempfile::TempDir;
 pub(crate) use test_support::backup::metric;
 use test_support::backup::{broker_command, run};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
@@ -26,12 +27,13 @@ pub(crate) fn store() -> (FakeS3, String) {
 }
 
 pub(crate) async fn start(url: &str, settings: &[&str]) -> (BrokerProcess, Cluster) {
+    start_in(tempfile::tempdir().unwrap(), url, settings).await
+}
+
+pub(crate) async fn start_in(directory: TempDir, url: &str, settings: &[&str]) -> (BrokerProcess, Cluster) {
     let bucket = format!("ottla.bucket={url}");
-    connect(BrokerProcess::start_with_command(
-        broker_command(),
-        &[&[bucket.as_str(), "log.retention.ms=-1"], settings].concat(),
-    ))
-    .await
+    let settings = [&[bucket.as_str(), "log.retention.ms=-1"], settings].concat();
+    connect(BrokerProcess::start_with_directory(broker_command(), directory, &settings)).await
 }
 
 pub(crate) async fn connect(broker: BrokerProcess) -> (BrokerProcess, Cluster) {

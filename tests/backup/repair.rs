@@ -6,6 +6,7 @@ use client::Cluster;
 use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::FakeS3;
+use test_support::log_fixture;
 use test_support::topics::create_topic;
 
 use crate::fixture::*;
@@ -14,7 +15,8 @@ const EVICT: &str = "config set --topic events local.retention.ms=1";
 
 /// Starts a broker whose tiered topic has 300 records in the bucket and on disk.
 async fn start_with_both_copies(url: &str, settings: &[&str]) -> (BrokerProcess, Cluster) {
-    let (broker, cluster) = start(url, settings).await;
+    // Not on the machine's disk, where the broker evicts the records at once if less than 8 GiB is free.
+    let (broker, cluster) = start_in(log_fixture::tempdir(), url, settings).await;
     create_topic(&cluster, "events", 1, &[("remote.storage.enable", "true")]).await;
     for first in [0, 150] {
         produce(&cluster, "events", 0, first..first + 150).await;

@@ -46,9 +46,13 @@ impl BrokerProcess {
 
     /// Like `start`, but runs `command`, with the broker's arguments appended, instead of the default binary.
     pub fn start_with_command(command: Command, settings: &[&str]) -> BrokerProcess {
-        let directory = Arc::new(tempfile::tempdir().expect("a temporary directory"));
+        BrokerProcess::start_with_directory(command, tempfile::tempdir().expect("a temporary directory"), settings)
+    }
+
+    /// Like `start_with_command`, in an empty directory of the test's choice.
+    pub fn start_with_directory(command: Command, directory: TempDir, settings: &[&str]) -> BrokerProcess {
         let settings = settings.iter().map(|setting| setting.to_string()).collect();
-        BrokerProcess::spawn(command, directory, settings)
+        BrokerProcess::spawn(command, Arc::new(directory), settings)
     }
 
     /// Starts a broker in `directory` through `command`, to which the broker's arguments are appended.
