@@ -43,6 +43,7 @@ usage: cargo xtask <command>
   upgrade [COMMIT]                    test a rolling upgrade from each release and its rollback, under load
   simulate --seeds FIRST..[END]       run whole clusters with faults, on a simulated operating system
            [--seconds N] [--jobs N]   start no seed after N seconds; run N seeds at once
+  simulate long --seeds ...           the same, in a build that is slower to make and a third faster to run
   simulate --seed SEED [--log LEVEL]  replay one of those runs with a trace
   simulate quorum [SEEDS | --seed N]  run the metadata quorum on a simulated network, disk and clock
   gate [--build-only]                 check for performance regressions

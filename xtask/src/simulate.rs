@@ -26,7 +26,10 @@ const UNOPTIMIZED_PACKAGES: [&str; 11] = [
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut cargo = match args {
         [quorum, rest @ ..] if quorum == "quorum" => quorum_command(rest)?,
-        _ => cluster_command(args),
+        [long, rest @ ..] if long == "long" => cluster_command(["--profile", "long"], rest),
+        // One seed uses the tests' build, which is quick to change and repeats their failures.
+        _ if args.iter().any(|flag| flag == "--seed") => cluster_command(["--features", "same-build-as-tests"], args),
+        _ => cluster_command(["--profile", "fast"], args),
     };
     match cargo.current_dir(paths::root()).status() {
         Ok(status) if status.success() => Ok(()),
@@ -35,15 +38,9 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     }
 }
 
-/// One seed uses the tests' build, which is quick to change and repeats their failures. Many use an optimized one.
-fn cluster_command(args: &[String]) -> Command {
+fn cluster_command(build: [&str; 2], args: &[String]) -> Command {
     let mut cargo = process::cargo();
-    if args.iter().any(|flag| flag == "--seed") {
-        cargo.args(["run", "--features", "same-build-as-tests"]);
-    } else {
-        cargo.args(["run", "--profile", "fast"]);
-    }
-    cargo.args(["--locked", "--package", "simulation", "--"]).args(args);
+    cargo.arg("run").args(build).args(["--locked", "--package", "simulation", "--"]).args(args);
     cargo
 }
 
