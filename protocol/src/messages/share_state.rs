@@ -19,6 +19,7 @@ api! {
         state_epoch: i32,
         leader_epoch: i32,
         start_offset: i64,
+        /// In a reset or a deletion, the first leader epoch of the coordinator that must refuse it, or 0.
         log_end_offset: i64,
         state_batches: Vec<StateBatch>,
     }
