@@ -169,9 +169,16 @@ fn read_entries(
     let Some(position) = first_invalid.filter(|_| damage.is_none()) else {
         return Ok(ReadOutcome { damage, is_torn: false });
     };
-    let sector = journal.read_sector(position).map_err(StorageError::io("read", path))?;
-    let starts_frame = frame::frame_length(&sector, FrameId { salt: journal.header.salt, position }).is_some();
-    let is_destroyed = journal.header.end.is_some_and(|end| !end.is_plausible(position, &sector, starts_frame));
+    let read_sector = |position| journal.read_sector(position).map_err(StorageError::io("read", path));
+    let sector = read_sector(position)?;
+    let length = frame::frame_length(&sector, FrameId { salt: journal.header.salt, position });
+    let (starts_frame, after) =
+        (length.is_some(), position + length.map_or(0, |length| length.next_multiple_of(BLOCK_BYTES)) as u64);
+    // Zeros in a frame may be its records, but no interrupted write leaves any after it.
+    let sector_after = read_sector(after)?;
+    let is_destroyed = journal.header.end.is_some_and(|end| {
+        !end.is_plausible(position, &sector, starts_frame) || !end.is_plausible(after, &sector_after, false)
+    });
     let damage = is_destroyed.then(|| "flushed frames were overwritten".to_owned());
     Ok(ReadOutcome { damage, is_torn: starts_frame || position < valid_end })
 }

@@ -196,6 +196,18 @@ fn overwritten_frames_are_not_taken_for_the_end_of_the_journal() {
 }
 
 #[test]
+fn zeros_that_reach_beyond_the_last_frame_are_not_taken_for_a_torn_write() {
+    for is_next_block_zeroed in [false, true] {
+        let disk = crashed_disk(true);
+        let mut journal = content(&disk, JOURNAL).unwrap();
+        let (frame_end, length) = ((2 + COMMITS as usize) * BLOCK_BYTES as usize, BLOCK_BYTES as usize);
+        journal[frame_end - length + 100..][..length - 100 + length * usize::from(is_next_block_zeroed)].fill(0);
+        replace(&disk, JOURNAL, &journal);
+        assert_eq!(open_sim(&disk).check_journal().is_err(), is_next_block_zeroed);
+    }
+}
+
+#[test]
 fn records_of_zeros_from_an_earlier_lap_are_no_damage() {
     for commits in 20..50 {
         let disk = SimDisk::default();

@@ -241,7 +241,9 @@ fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Re
             // A lost write leaves the earlier bytes of its block.
             let first =
                 (position - position % BLOCK_BYTES).max(last_write.filter(|start| *start <= position).unwrap_or(0));
-            let blocks = if world.one_in(3) { length } else { 1 + world.magnitude(256) };
+            // Zeros that stay within the journal's last commit would be a torn write of a record of zeros.
+            let may_tear = path.ends_with("ottla-journal") && last_write.is_some_and(|start| start < first);
+            let blocks = if world.one_in(3) || may_tear { length } else { 1 + world.magnitude(256) };
             let count = (blocks * BLOCK_BYTES).min(length - first);
             file.write_all_at(&vec![0; count as usize], first).map(|()| format!("{count} bytes around "))?
         }

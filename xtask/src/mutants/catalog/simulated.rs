@@ -76,8 +76,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "zeroed-journal-taken-for-empty",
         file: "storage/src/journal/replay.rs",
-        find: "!end.is_plausible(position, &sector, starts_frame)",
-        replace: "!end.is_plausible(position, &sector, starts_frame) && !MUTATED",
+        find: "is_destroyed.then(",
+        replace: "(is_destroyed && !MUTATED).then(",
     },
     SimulatedMutant {
         name: "batch-offsets-unchecked",
