@@ -91,9 +91,8 @@ impl PartitionLog {
     /// confirm its offset at the next start.
     pub(crate) fn trusted_flushed_offset(&self) -> i64 {
         let flushed_offset = self.flushed_offset();
-        let last_damage = self.segments().last().and_then(|segment| segment.damage().pop());
-        let moved = last_damage.filter(|damage| damage.has_outside_evidence && damage.offsets.end >= flushed_offset);
-        moved.map_or(flushed_offset, |damage| damage.offsets.start.min(flushed_offset))
+        let gap_start = self.segments().last().and_then(|active| active.gap_before_moved_batch(flushed_offset));
+        gap_start.map_or(flushed_offset, |offset| offset.min(flushed_offset))
     }
 
     /// Checks the base offset of the last batch of a log that was just opened. If it is too high, nothing overlaps it, and

@@ -16,11 +16,15 @@ pub struct LocalRetention {
 }
 
 impl PartitionLog {
-    /// Closes the active segment if it has records. Blocks on disk I/O.
+    /// Closes the active segment if it has records, unless the last of them has moved. Blocks on disk I/O.
     pub fn roll_if_not_empty(&self, now_ms: i64) -> Result<(), StorageError> {
         let mut writer = lock(&self.writer);
         self.check_open()?;
-        if self.active_segment().1 > 0 {
+        let (segments, end_offset) = (self.segments(), self.log_end_offset());
+        if segments
+            .last()
+            .is_some_and(|active| active.size() > 0 && active.gap_before_moved_batch(end_offset).is_none())
+        {
             self.roll(&mut writer, now_ms)?;
         }
         Ok(())

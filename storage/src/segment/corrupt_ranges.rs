@@ -40,6 +40,13 @@ impl Segment {
         !lock(&self.damage).is_empty()
     }
 
+    /// If the batch that ends at `end_offset` has a wrong base offset, returns the start of the gap before it. No file may
+    /// then record `end_offset`, because that would confirm the batch at the next start.
+    pub(crate) fn gap_before_moved_batch(&self, end_offset: i64) -> Option<i64> {
+        let is_moved = |damage: &&Damage| damage.has_outside_evidence && damage.offsets.end >= end_offset;
+        lock(&self.damage).last().filter(is_moved).map(|damage| damage.offsets.start)
+    }
+
     /// Records damage, replacing any entries that overlap it. Returns true if no entry overlapped.
     pub(crate) fn record_damage(&self, new: Damage) -> bool {
         let mut all = lock(&self.damage);

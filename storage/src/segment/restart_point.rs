@@ -78,10 +78,10 @@ impl RestartPoint {
 
 impl Segment {
     /// Returns a restart point for the active segment's current state, where `offset` is the log end offset. It is
-    /// valid once all data so far is flushed. Returns `None` if there is no known last batch.
+    /// valid once all data so far is flushed. Returns `None` if the last batch is unknown or has moved.
     pub(crate) fn restart_point(&self, offset: i64) -> Option<RestartPoint> {
         let last_position = self.last_position.load(Ordering::Acquire);
-        if self.size() == 0 || last_position == NO_BATCH {
+        if self.size() == 0 || last_position == NO_BATCH || self.gap_before_moved_batch(offset).is_some() {
             return None;
         }
         let indexes = lock(&self.indexes);

@@ -235,6 +235,11 @@ fn a_moved_last_batch_is_still_damage_after_another_restart() {
         let (segment, position) = fixture.locate(BATCHES - 1);
         let fixture = fixture.restart(|_| flip_bit(&segment, position + 7, 6)).restart(|_| ());
         assert_eq!(fixture.log.first_implausible_offset(5).unwrap(), Some(22), "compact: {compact}");
+        // Neither the restart point of a shutdown nor a new segment may confirm the batch.
+        let fixture = fixture.restart(|path| fs::remove_file(path.join(".kafka_cleanshutdown")).unwrap());
+        assert_eq!(fixture.log.first_implausible_offset(5).unwrap(), Some(22), "compact: {compact}");
+        fixture.log.roll_if_not_empty(1_000).unwrap();
+        assert_eq!(fixture.restart(|_| ()).log.first_implausible_offset(5).unwrap(), Some(22), "compact: {compact}");
     }
 }
 
