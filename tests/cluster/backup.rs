@@ -304,23 +304,6 @@ async fn an_offline_partition_gives_points_that_are_restored_only_on_request() {
     run(&nodes.bootstrap, "backup verify");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_the_last_copy_uploads_a_lost_object_again() {
-    let (store, nodes) = (FakeS3::start(1), TestCluster::prepared_with(2, |_| broker_command()));
-    let voters = format!("controller.quorum.voters=1@{}:9093,2@{}:9093", nodes.host(1), nodes.host(2));
-    let bucket = format!("ottla.bucket={}", store.url("backup"));
-    let nodes =
-        nodes.add_nodes(vec![(1, vec![&voters, &bucket, "log.local.retention.ms=1"]), (2, vec![&voters, &bucket])]);
-    let address = &nodes.up[&1].address;
-    run(address, "kafka-topics --create --topic events --replica-assignment 1:2 --config remote.storage.enable=true");
-    run_with_input(address, "produce events", "a\nb\n");
-    await_tiered_reads(address, "events");
-    store.keys().iter().filter(|key| key.contains("/slices/")).for_each(|key| store.remove(key));
-    run(address, "backup now --full");
-    nodes.up[&2].await_line(&["uploaded records again", "first=0"]);
-    assert_eq!(run(address, "consume events --exit-at-end"), "a\nb");
-}
-
 #[test]
 fn a_node_that_comes_too_late_for_its_restore_refuses_to_start() {
     let (store, nodes) = (FakeS3::start(1), TestCluster::prepared_with(2, |_| broker_command()));

@@ -47,6 +47,7 @@ mod scrubber;
 mod share_groups;
 mod spreading_damage;
 mod test_cluster;
+mod tier_repair;
 mod torn_writes;
 mod upgrade;
 mod workload;

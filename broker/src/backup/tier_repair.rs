@@ -37,6 +37,12 @@ const READ_DAMAGE_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// How often a repair is committed while the leader's own commits get ahead of it.
 const COMMITS_MAX: usize = 10;
 
+struct DamagedRecords {
+    offsets: Range<i64>,
+    /// The position after their last extent, which may end after them.
+    end_position: u64,
+}
+
 pub(super) async fn run(backup: Arc<Backup>) {
     let (uploader, mut reported) = (&backup.uploader, BTreeMap::new());
     loop {
@@ -97,6 +103,7 @@ async fn check(uploader: &Uploader, partition: &Arc<Partition>) -> Result<(), Ba
     let mut has_waited = false;
     while let (Some(check), Some(tier)) = (partition.tier_check(), partition.tier()) {
         let Some(damaged) = find_damage(uploader, partition, check, &tier).await? else { continue };
+        partition.on_tier_damage_found();
         if !partition.is_leader() && !std::mem::replace(&mut has_waited, true) {
             sleep(FOLLOWER_DELAY).await;
             continue;
@@ -115,7 +122,7 @@ async fn find_damage(
     partition: &Partition,
     check: TierCheck,
     tier: &PartitionBackup,
-) -> Result<Option<Range<i64>>, BackupError> {
+) -> Result<Option<DamagedRecords>, BackupError> {
     let (archive, log) = (&uploader.remote.archive.with_empty_cache(), partition.log());
     let offsets = check.next_offset.max(log.log_start_offset())..tier.end_offset.min(log.log_end_offset());
     if !offsets.is_empty() {
@@ -130,7 +137,7 @@ async fn find_damage(
     {
         let object = extent.object_bytes.filter(|_| !check.reads_records).map(|size| (extent.block.key.clone(), size));
         if !(object.is_some() && object == intact || archive.is_intact(&extent, check.reads_records).await?) {
-            damaged.push(extent.offsets);
+            damaged.push(DamagedRecords { offsets: extent.offsets, end_position: extent.positions.end });
         } else if !damaged.is_empty() {
             break;
         } else if partition.advance_tier_check(check, Some(extent.offsets.end)) {
@@ -142,7 +149,9 @@ async fn find_damage(
     if damaged.is_empty() {
         partition.advance_tier_check(check, None);
     }
-    Ok(damaged.into_iter().reduce(|first, next| first.start..next.end))
+    Ok(damaged
+        .into_iter()
+        .reduce(|first, next| DamagedRecords { offsets: first.offsets.start..next.offsets.end, ..next }))
 }
 
 /// Uploads the first of the damaged `offsets` and commits them. Returns the offset at which the check continues.
@@ -150,13 +159,18 @@ async fn repair(
     uploader: &Uploader,
     partition: &Arc<Partition>,
     tier: &PartitionBackup,
-    mut offsets: Range<i64>,
+    DamagedRecords { mut offsets, end_position }: DamagedRecords,
 ) -> Result<i64, BackupError> {
     let (generation, mut extents) = (uploader.bucket_check.generation().await?, Vec::<Extent>::new());
-    let (_, point_number) = position_in_isr(uploader, partition, &offsets)?;
     // A damaged extent may start before the log does, so its position would make retention by size delete too early.
-    let later_bytes = blocking(|| size_bytes(partition, &(offsets.start..tier.end_offset)));
-    let start_position = tier.end_position.saturating_sub(later_bytes as u64);
+    // Counting back errs on the safe side, by what the log lacks.
+    let count_back =
+        |offset, position: u64| position.saturating_sub(size_bytes(partition, &(offsets.start..offset)) as u64);
+    let start_position =
+        blocking(|| count_back(tier.end_offset, tier.end_position).min(count_back(offsets.end, end_position)));
+    // A replica that is out of sync learns of no further commits.
+    offsets.end = offsets.end.min(partition.last_stable_offset().max(offsets.start + 1));
+    let (_, point_number) = confirm_committed(uploader, partition, &offsets)?;
     let mut key = SliceKey {
         generation: &generation,
         partition: partition.id(),
@@ -196,14 +210,18 @@ async fn repair(
 }
 
 /// Returns the leader epoch and the last restore point number, if this replica is known to have the committed `offsets`.
-fn position_in_isr(
+fn confirm_committed(
     uploader: &Uploader,
     partition: &Partition,
     offsets: &Range<i64>,
 ) -> Result<(i32, u64), BackupError> {
     let (image, (topic_id, index)) = (uploader.cluster.image(), partition.key());
     let state = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
-    let state = state.filter(|state| state.isr.contains(&uploader.cluster.node_id()));
+    let last_epoch = partition.log().last_epoch();
+    let state = state.filter(|state| {
+        state.isr.contains(&uploader.cluster.node_id())
+            || state.unclean_epoch.is_none_or(|epoch| (epoch..=state.leader_epoch).contains(&last_epoch))
+    });
     let state =
         state.filter(|_| partition.last_stable_offset() >= offsets.end).ok_or(ErrorCode::REPLICA_NOT_AVAILABLE)?;
     Ok((state.leader_epoch, image.backup().map_or(0, |backup| backup.last_point_number)))
@@ -217,7 +235,7 @@ async fn commit(
     extents: &[Extent],
 ) -> Result<(), BackupError> {
     let _lock = uploader.lock(partition).await;
-    let (leader_epoch, point_number) = position_in_isr(uploader, partition, &slice.offsets)?;
+    let (leader_epoch, point_number) = confirm_committed(uploader, partition, &slice.offsets)?;
     let current = committed(&uploader.cluster.image(), partition);
     let Some(stored) = current.manifest.clone().filter(|_| current.revision == slice.revision) else { return Ok(()) };
     let mut manifest = match uploader.load_manifest(&current).await {

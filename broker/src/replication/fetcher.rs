@@ -26,7 +26,7 @@ use super::gap_epochs::fetch_gap_epochs;
 use super::leader_offsets::fetch_log_ranges;
 use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
-use super::tiered_start::fetch_tiered_end;
+use super::tiered_start::{TierCheckWait, fetch_tiered_end};
 use crate::clock::sleep_until_some;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
@@ -62,6 +62,7 @@ struct FetchFailures {
     /// The fetch offset at which `salvage` last looked for records in this replica's old, damaged logs.
     salvaged_offset: Option<i64>,
     gap_comparison: GapComparison,
+    tier_check: TierCheckWait,
 }
 
 impl FetchFailures {
@@ -320,7 +321,7 @@ impl ReplicaFetcher {
         for topic in response.responses {
             for data in topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
-                let Some(followed) = self.followed.get(&key) else { continue };
+                let Some(followed) = self.followed.get_mut(&key) else { continue };
                 // Ignore the response if a later request has sent a new position.
                 let Some((position, _)) = followed.last_sent.filter(|(_, since)| *since <= request_number) else {
                     continue;
@@ -342,7 +343,7 @@ impl ReplicaFetcher {
                         }
                     }
                     ErrorCode::OFFSET_OUT_OF_RANGE => out_of_range.push((partition, position)),
-                    ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
+                    ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE if followed.errors.tier_check.is_over(&partition) => {
                         received.push(fetch_tiered_end(&self.cluster, connection, partition, position).await?);
                     }
                     // Replication throttling does not count as a failure.

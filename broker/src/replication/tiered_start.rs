@@ -1,14 +1,39 @@
 //! Starts a follower's log at the end of tiered storage, after the leader returned OFFSET_MOVED_TO_TIERED_STORAGE.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use client::{ClientError, Connection};
 use protocol::messages::tiered_end::TieredEndRequest;
 use state::replica::LeaderResponse;
+use tokio::time::Instant;
 
 use crate::cluster::Cluster;
 use crate::partition::{FetchPosition, FetchedPartition, Partition};
 use crate::remote::RemoteCounter;
+
+/// Replication must not depend on the bucket for longer.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Holds a follower back while it looks for its records in tiered storage, because it may have their last copy.
+#[derive(Default)]
+pub(super) struct TierCheckWait {
+    deadline: Option<Instant>,
+}
+
+impl TierCheckWait {
+    /// Whether the log may be emptied. The first call starts the check.
+    pub(super) fn is_over(&mut self, partition: &Partition) -> bool {
+        if partition.log().log_start_offset() == partition.log_end_offset() {
+            return true;
+        }
+        let deadline = self.deadline.get_or_insert_with(|| {
+            partition.request_tier_check(false);
+            Instant::now() + CHECK_TIMEOUT
+        });
+        partition.tier_check().is_none() || Instant::now() >= *deadline
+    }
+}
 
 /// Asks the leader where to start. If it rejects the request, the follower keeps its position and fetches again.
 ///

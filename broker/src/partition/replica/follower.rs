@@ -186,6 +186,8 @@ impl Partition {
                     && follower.has_missed_unclean_election(log.last_epoch)
                 {
                     self.save_committed_tail(log.start);
+                } else {
+                    self.save_records_lost_from_tier();
                 }
                 self.skip_to(offset, &batches)?;
             }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use state::cluster::{Image, PartitionBackup, PartitionId, TRANSACTIONS_TOPIC};
 use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, Throttler};
-use tracing::warn;
+use tracing::{error, warn};
 
 use crate::clock::wall_ms;
 use crate::config::TopicConfig;
@@ -46,6 +46,8 @@ pub(crate) struct TierCheck {
     pub(crate) reads_records: bool,
     /// The records below this offset have been checked.
     pub(crate) next_offset: i64,
+    /// Whether it has stopped at records that tiered storage has lost.
+    has_found_damage: bool,
     /// Tells a check from the one that it has replaced.
     restarts: u32,
 }
@@ -148,9 +150,26 @@ impl Partition {
     /// Stops eviction until the local records have been found in tiered storage, or uploaded again.
     pub(crate) fn request_tier_check(&self, reads_records: bool) {
         let check = &mut lock(&self.backup.fields).tier_check;
-        let TierCheck { reads_records: was_reading, restarts, .. } = check.unwrap_or_default();
-        let reads_records = reads_records || was_reading;
-        *check = Some(TierCheck { reads_records, next_offset: 0, restarts: restarts.wrapping_add(1) });
+        let old = check.unwrap_or_default();
+        let reads_records = reads_records || old.reads_records;
+        *check = Some(TierCheck { reads_records, next_offset: 0, restarts: old.restarts.wrapping_add(1), ..old });
+    }
+
+    pub(crate) fn on_tier_damage_found(&self) {
+        lock(&self.backup.fields).tier_check.iter_mut().for_each(|check| check.has_found_damage = true);
+    }
+
+    /// Copies the records that tiered storage has lost out of a log that is about to be emptied. Blocks on the disk.
+    pub(in crate::partition) fn save_records_lost_from_tier(&self) {
+        let Some(check) = self.tier_check().filter(|check| check.has_found_damage) else { return };
+        match self.log().copy_tail(check.next_offset) {
+            Ok(copy) => {
+                error!(partition = %self, copy = %copy.display(), "cannot upload records that tiered storage has lost; a copy of them is kept")
+            }
+            Err(error) => {
+                error!(partition = %self, %error, "cannot upload or copy records that tiered storage has lost")
+            }
+        }
     }
 
     /// Records the progress of `check`, or with `None` its end. Returns false if it has been restarted since.
@@ -158,7 +177,7 @@ impl Partition {
         let current = &mut lock(&self.backup.fields).tier_check;
         let is_current = current.is_some_and(|current| current.restarts == check.restarts);
         if is_current {
-            *current = next_offset.map(|next_offset| TierCheck { next_offset, ..check });
+            *current = next_offset.map(|next_offset| TierCheck { next_offset, has_found_damage: false, ..check });
             self.dir().total_retention.request_check();
         }
         is_current

@@ -332,6 +332,11 @@ impl Strike<'_> {
             return;
         }
         let mut keys = bucket.keys();
+        // Like an eviction, this leaves the bucket with a replica's only copy.
+        let has_skipped = |node: &Rc<Node>| node.has_printed("replica starts at the end of tiered storage");
+        if world.has_replicas() && world.nodes().iter().all(|node| node.id == world.victim.get() || has_skipped(node)) {
+            world.irreplaceable_objects.replace(keys.clone());
+        }
         keys.retain(|key| !world.plan.topics.contains(&TIERED) || !world.irreplaceable_objects.borrow().contains(key));
         // There are far more of some kinds than of others.
         let kind = world.pick(&["slices/", "slices/", "shared/", "points/", ""]).unwrap_or_default();

@@ -127,6 +127,10 @@ impl Node {
         self.earlier_output.take() + &self.process().output()
     }
 
+    pub(super) fn has_printed(&self, text: &str) -> bool {
+        self.earlier_output.borrow().contains(text) || self.process().output().contains(text)
+    }
+
     pub(super) fn last_lines(&self, count: usize) -> String {
         let output = self.process().output();
         let lines: Vec<_> = output.lines().collect();
