@@ -130,25 +130,31 @@ impl Plan {
         Damage::ALL.iter().copied().filter(|kind| self.faults.contains(&Fault::Damage(*kind))).collect()
     }
 
+    pub(super) fn is_tiered(&self, topic: &str) -> bool {
+        topic == TIERED || topic == EXPIRING && self.has_bucket && self.evicts_early
+    }
+
     /// The options of `ottla topic create`.
     pub(super) fn topic_options(&self, topic: &str) -> String {
-        let retention_ms = RETENTION.as_millis();
+        let (retention_ms, local_ms) = (RETENTION.as_millis(), if self.evicts_early { 5_000 } else { -2 });
+        let tiering = match self.is_tiered(topic) {
+            true => format!("-c remote.storage.enable=true -c local.retention.ms={local_ms} -c segment.ms=4000 "),
+            false => String::new(),
+        };
         match topic {
             // The brokers' defaults keep records for longer than a run.
             PLAIN => String::new(),
-            EXPIRING => format!("-c cleanup.policy=delete -c retention.ms={retention_ms} -c retention.bytes=-1"),
+            EXPIRING => {
+                format!("{tiering}-c cleanup.policy=delete -c retention.ms={retention_ms} -c retention.bytes=-1")
+            }
             COMPACTED => format!(
                 "-c cleanup.policy=compact -c segment.ms=2000 -c delete.retention.ms={}",
                 TOMBSTONE_TIME.as_millis()
             ),
             TIERED => {
-                let local_ms = if self.evicts_early { 5_000 } else { -2 };
                 // A wrong default would evict records, after which an object may be their last copy.
                 let size = if self.faults.contains(&Fault::LostObject) { "-c retention.bytes=-1" } else { "" };
-                format!(
-                    "-c remote.storage.enable=true -c local.retention.ms={local_ms} -c segment.ms=4000 \
-                     -c cleanup.policy=delete -c retention.ms=-1 {size}"
-                )
+                format!("{tiering}-c cleanup.policy=delete -c retention.ms=-1 {size}")
             }
             _ => "-c retention.ms=-1".to_owned(),
         }

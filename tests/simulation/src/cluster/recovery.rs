@@ -202,7 +202,7 @@ async fn check_data(world: &World) -> Result<(), ClientError> {
         for broker in &metadata.isr {
             let read = match reader::read_replica(world, &cluster, &partition, *broker).await {
                 // Only a leader reads from tiered storage.
-                Err(_) if metadata.leader != Some(*broker) && *partition.topic == *TIERED => continue,
+                Err(_) if metadata.leader != Some(*broker) && world.plan.is_tiered(&partition.topic) => continue,
                 read => read?,
             };
             let checked = world.ledger().check_replica(&partition, &read, simos::elapsed());
