@@ -86,6 +86,9 @@ async fn scenario(world: &Rc<World>) {
     for round in 1..=world.plan.round_count {
         let mut tasks = JoinSet::new();
         clients::visitor::write(world, |topic| topic == plan::QUIET, 12).await;
+        if round > 1 && world.plan.topics.contains(&plan::QUEUE) && world.one_in(3) {
+            operator::reset_share_group(world).await;
+        }
         world.begin_round(round);
         clients::start(world, &mut tasks);
         tasks.spawn_local(faults::inject(Rc::clone(world)));

@@ -82,6 +82,14 @@ pub(super) async fn create_topics(world: &World) {
     }
 }
 
+/// Has the share group start over, so that it must deliver every record again, whatever the next round does.
+pub(super) async fn reset_share_group(world: &World) {
+    // A member that has lost its connection stays for its session timeout.
+    insist(world, &format!("group reset {SHARE_GROUP} --topic {QUEUE} --to earliest"), 2 * SETUP_TIMEOUT).await;
+    let queue = &mut world.ledger().queue;
+    (queue.accepted, queue.finished) = Default::default();
+}
+
 /// Checks that the metadata has lost no acknowledged change.
 pub(super) async fn check_setting(world: &World) {
     let output = insist(world, &format!("config show --topic {PLAIN}"), SETUP_TIMEOUT).await;
