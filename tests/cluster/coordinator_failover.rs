@@ -6,16 +6,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{
-    ClientError, Cluster, Consumer, GroupConfig, GroupConsumer, GroupEvent, Isolation, OutgoingRecord, StartOffset,
-    TopicPartition, TransactionalProducer,
+    Acks, ClientError, Cluster, Consumer, GroupConfig, GroupConsumer, GroupEvent, Isolation, OutgoingRecord, Producer,
+    StartOffset, TopicPartition, TransactionalProducer,
+};
+use protocol::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::records::Codec;
+use test_support::backup::{run, wait_until};
 use test_support::broker_process::DEADLINE;
+use test_support::topics::now_ms;
 use tokio::time::{Instant, sleep};
 
 use crate::load::Load;
-use crate::test_cluster::{TestCluster, create_topic};
+use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
 
 const TOPIC: &str = "input";
 const PARTITIONS: i32 = 3;
@@ -207,4 +212,51 @@ async fn transactions_stay_atomic_when_any_broker_is_killed() {
     for partition in 1..PARTITIONS {
         assert_eq!(committed(&cluster, partition, last).await, first, "partition {partition}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn marker_is_written_again_if_the_coordinators_own_replica_moves_away() {
+    let nodes = TestCluster::prepared(2);
+    let voters = format!("controller.quorum.voters=1@{}:9093", nodes.host(1));
+    let settings = [
+        &voters,
+        "min.insync.replicas=1",
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+        "broker.session.timeout.ms=60000",
+        "replica.lag.time.max.ms=60000",
+    ];
+    let nodes = nodes.add_nodes(vec![(1, settings.to_vec()), (2, [&settings[..], &["process.roles=broker"]].concat())]);
+    let (cluster, leader, follower) = (nodes.client().await, &nodes.up[&1], &nodes.up[&2]);
+    nodes.until_all_brokers_are_listed().await;
+    create_assigned_topic(&cluster, "__transaction_state", &[&[1]]).await;
+    create_assigned_topic(&cluster, TOPIC, &[&[1, 2]]).await;
+    // The commit occupies the producer's connection.
+    let connection = nodes.client().await.broker(1).await.unwrap();
+    let mut producer = TransactionalProducer::new(&cluster, Codec::None, "mover", 4 * DEADLINE).await.unwrap();
+    let record = |value: &'static str| OutgoingRecord {
+        value: Some(value.into()),
+        timestamp_ms: now_ms(),
+        ..Default::default()
+    };
+    producer.send(TOPIC, 0, &[record("committed")]).await.unwrap();
+
+    follower.pause();
+    // This record answers the follower's last fetch, so that it never gets the marker.
+    Producer::new(&cluster, Acks::Leader, Codec::None).send(TOPIC, 0, &[record("later")]).await.unwrap();
+    let dir = leader.data_dir().join(format!("{TOPIC}-0"));
+    let segment_bytes = || dir.join(format!("{:020}.log", 0)).metadata().unwrap().len();
+    let records_bytes = segment_bytes();
+    let commit = tokio::spawn(async move { producer.end(true).await });
+    wait_until("the marker is appended", || segment_bytes() > records_bytes);
+    let partitions = vec![ReassignablePartition { partition_index: 0, replicas: Some(vec![2]) }];
+    let topics = vec![ReassignableTopic { name: TOPIC.into(), partitions }];
+    let response = connection.send(&AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await.unwrap();
+    assert!(response.responses[0].partitions[0].error_code.is_none(), "{response:?}");
+    wait_until("the replica is removed", || !dir.exists());
+    follower.resume();
+
+    commit.await.unwrap().unwrap();
+    let consume = format!("consume {TOPIC} --exit-at-end --isolation-level read_committed");
+    wait_until("the transaction ends", || run(&follower.address, &consume).starts_with("committed"));
 }

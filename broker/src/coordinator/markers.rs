@@ -47,21 +47,13 @@ impl TransactionCoordinators {
             tokio::spawn(txn_rpcs::send_markers(Arc::clone(&self.cluster), leader, marker, partitions))
         };
         let remote_sends: Vec<_> = by_leader.into_iter().map(send).collect();
-        results.extend(self.write_local_markers(marker, &local).await.into_iter().map(|(topic, index, code)| {
-            let result = match code {
-                // For a local write, this error comes from this broker's own current metadata, so the partition really
-                // was deleted.
-                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => MarkerResult::PartitionDeleted,
-                code => MarkerResult::Response(code),
-            };
-            (topic, index, result)
-        }));
+        let mut responses = self.write_local_markers(marker, &local).await;
         for response in remote_sends {
             // If the task panicked, the panic hook has already reported it. Its partitions are left out of the results.
-            let written = response.await.unwrap_or_default();
-            results
-                .extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Response(code))));
+            responses.extend(response.await.unwrap_or_default());
         }
+        // No error code shows that a partition was deleted, not even a local one. The retry finds that out.
+        results.extend(responses.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Response(code))));
         results
     }
 
@@ -94,9 +86,9 @@ impl TransactionCoordinators {
                 continue;
             }
             match self.cluster.partitions().leader_by_name(&topic, index) {
-                // The transaction wrote to a deleted topic of the same name. The coordinator needs no marker there.
+                // The transaction wrote to a deleted topic of the same name. This code tells a coordinator to skip it.
                 Ok(partition) if partition.is_mirrored() => {
-                    outcomes.insert((topic, index), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+                    outcomes.insert((topic, index), ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT);
                 }
                 Ok(partition) => {
                     local_partitions.push(partition);

@@ -170,7 +170,7 @@ impl Fixture {
 
     /// Simulates deleting the topic.
     pub(crate) fn delete(&self) {
-        self.partition.on_removed();
+        self.partition.on_removed(protocol::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         self.partition.dir().log_dir.delete_log(self.partition.log()).unwrap();
     }
 

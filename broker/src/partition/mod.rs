@@ -426,8 +426,8 @@ impl Partition {
     }
 
     /// Fails or wakes all requests that wait on this partition, so that they notice that it has been removed.
-    pub(crate) fn on_removed(&self) {
-        self.fail_waiters(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    pub(crate) fn on_removed(&self, error: ErrorCode) {
+        self.fail_waiters(error);
         self.clear_role();
         self.fetch_waiters.wake_all();
         self.feeds.notify(self.key());

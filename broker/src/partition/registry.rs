@@ -330,7 +330,10 @@ impl Partitions {
 
     pub(super) fn delete(&self, image: &Image, partition: &Arc<Partition>) {
         self.open.remove(&(partition.topic_id, partition.index));
-        partition.on_removed();
+        partition.on_removed(match image.topic_by_id(partition.topic_id) {
+            Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        });
         match partition.delete_unassigned(image) {
             // Log only at debug level, because the topic's deletion is already logged once for all its partitions.
             Ok(()) => debug!(%partition, "partition log deleted"),

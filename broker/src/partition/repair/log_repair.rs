@@ -100,8 +100,7 @@ impl Partitions {
         let Some(partition) = self.get_open(key.0, key.1) else { return };
         self.offline.insert(key, RepairStage::Unreported);
         self.open.remove(&key);
-        partition.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        partition.on_removed();
+        partition.on_removed(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         partition.dir().log_dir.release_log(partition.log());
         self.replication_queues().notify_leaders_changed();
         self.replication_queues().request_repair();
