@@ -1,5 +1,6 @@
 //! The faults. Each is a task that undoes what it can when its time is up or the round ends, and several run at once.
 
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -337,7 +338,10 @@ impl Strike<'_> {
         if world.has_replicas() && world.nodes().iter().all(|node| node.id == world.victim.get() || has_skipped(node)) {
             world.irreplaceable_objects.replace(keys.clone());
         }
-        keys.retain(|key| !world.plan.topics.contains(&TIERED) || !world.irreplaceable_objects.borrow().contains(key));
+        let is_last_copy = |key: &str| {
+            world.irreplaceable_objects.borrow().iter().any(|old| old == key || is_uploaded_again(old, key))
+        };
+        keys.retain(|key| !world.plan.topics.contains(&TIERED) || !is_last_copy(key));
         // There are far more of some kinds than of others.
         let kind = world.pick(&["slices/", "slices/", "shared/", "points/", ""]).unwrap_or_default();
         keys.retain(|key| key.contains(kind));
@@ -348,6 +352,16 @@ impl Strike<'_> {
             world.has_lost_objects.set(true);
         }
     }
+}
+
+/// Whether the slice `new` starts before `old` ends. The replica that uploaded it may have been the last to have the records.
+fn is_uploaded_again(old: &str, new: &str) -> bool {
+    fn parse(key: &str) -> Option<((&str, i64), Range<i64>)> {
+        let (partition, name) = key.rsplit_once('/')?;
+        let mut numbers = name.split('-').map(|number| number.parse::<i64>().ok());
+        Some(((partition, numbers.next()??), numbers.next()??..numbers.next()??))
+    }
+    parse(old).zip(parse(new)).is_some_and(|((revision, old), (other, new))| revision == other && new.start < old.end)
 }
 
 /// A broker is idle most of the time, so this usually pauses it in the middle of an operation.
