@@ -393,7 +393,7 @@ impl ReplicaFetcher {
                     let may_miss_tombstones =
                         partition.may_miss_tombstones(self.source, batches, position.fetch.offset)
                             && self.cluster.image().metadata_version() >= MetadataVersion::V2;
-                    if may_miss_tombstones {
+                    if may_miss_tombstones && partition.may_fetch_whole_log(position.fetch.leader_epoch) {
                         self.cluster.partitions().report_missed_tombstones(partition);
                     }
                     return !may_miss_tombstones;

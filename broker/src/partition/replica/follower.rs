@@ -248,6 +248,7 @@ impl Partition {
             return Ok(false);
         }
         follower.limit_high_watermark(log.end);
+        self.note_salvage(follower.leader_epoch());
         let appended = self.log().append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
         info!(partition = %self, offset = log.end, records = appended.records, "the leader cannot provide this offset; copied it from the damaged log that was set aside");
         Ok(appended.bytes > 0)

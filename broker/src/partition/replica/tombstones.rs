@@ -5,14 +5,20 @@
 //! them and lost them, as when its volume is restored. Such a replica takes compacted records only from the leader that gave it
 //! all its others, because each replica compacts at its own pace.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::time::{Duration, Instant};
 
 use protocol::records::{Batch, batches};
 use state::cluster::{Loss, NO_LEADER, PartitionState};
 use storage::PartitionLog;
 
 use crate::clock::wall_ms;
+use crate::mutex::lock;
 use crate::partition::Partition;
+
+/// How long a replica waits for another leader before it tries the same one again, whose read error may have passed.
+const REFETCH_DELAY: Duration = Duration::from_secs(60);
 
 pub(in crate::partition) struct TombstoneGuard {
     is_isr_full: AtomicBool,
@@ -20,13 +26,20 @@ pub(in crate::partition) struct TombstoneGuard {
     is_exposed: AtomicBool,
     /// The leader from which the whole log came.
     only_source: AtomicI32,
+    /// In which leader epoch, and when, records last came from a log that was set aside because the leader cannot read its own.
+    last_salvage: Mutex<Option<(i32, Instant)>>,
 }
 
 impl TombstoneGuard {
     pub(in crate::partition) fn new(log: &PartitionLog) -> TombstoneGuard {
         // The controller may not know of a rollback, but only one to a log as old as this can matter.
         let is_old = log.last_write_ms().is_none_or(|ms| wall_ms().abs_diff(ms) > log.config().delete_retention_ms);
-        TombstoneGuard { is_isr_full: false.into(), is_exposed: is_old.into(), only_source: NO_LEADER.into() }
+        TombstoneGuard {
+            is_isr_full: false.into(),
+            is_exposed: is_old.into(),
+            only_source: NO_LEADER.into(),
+            last_salvage: Mutex::default(),
+        }
     }
 }
 
@@ -48,6 +61,16 @@ impl Partition {
         if !self.is_replicated() || self.tombstones.is_isr_full.load(Ordering::Acquire) { high_watermark } else { 0 }
     }
 
+    pub(in crate::partition) fn note_salvage(&self, leader_epoch: i32) {
+        *lock(&self.tombstones.last_salvage) = Some((leader_epoch, Instant::now()));
+    }
+
+    /// Whether fetching the log again may help. A leader that is still damaged would only cause the same salvage.
+    pub(crate) fn may_fetch_whole_log(&self, leader_epoch: i32) -> bool {
+        lock(&self.tombstones.last_salvage)
+            .is_none_or(|(epoch, at)| epoch != leader_epoch || at.elapsed() >= REFETCH_DELAY)
+    }
+
     /// Whether the `bytes` that `leader` has from `fetch_offset` on may lack a tombstone or marker for a record in this log.
     /// Otherwise the caller appends them.
     pub(crate) fn may_miss_tombstones(&self, leader: i32, bytes: &[u8], mut fetch_offset: i64) -> bool {
@@ -63,5 +86,18 @@ impl Partition {
             batch.next_offset().saturating_sub(first_offset) > i64::from(batch.record_count())
         };
         !is_only_source && batches(bytes).map_while(Result::ok).any(is_compacted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::partition::fixture::Fixture;
+
+    #[tokio::test]
+    async fn log_is_not_fetched_again_at_once_from_a_leader_that_needed_a_salvage() {
+        let fixture = Fixture::new(0);
+        assert!(fixture.partition.may_fetch_whole_log(3));
+        fixture.partition.note_salvage(3);
+        assert_eq!([3, 4].map(|epoch| fixture.partition.may_fetch_whole_log(epoch)), [false, true]);
     }
 }
