@@ -26,7 +26,7 @@ fn produce_and_evict(nodes: &TestCluster, lines: &str) {
     await_tiered_reads(&nodes.up[&1].address, "events");
 }
 
-/// Stops the follower, and loses its first records while the leader goes on.
+/// Stops the follower, writes another record, and removes the first records from the bucket.
 fn start_with_follower_behind(store: &FakeS3) -> TestCluster {
     let (mut nodes, slices) = start(store);
     // The follower learns with this record that the earlier ones are committed.

@@ -333,7 +333,7 @@ impl Strike<'_> {
             return;
         }
         let mut keys = bucket.keys();
-        // Like an eviction, this leaves the bucket with a replica's only copy.
+        // A replica that starts at the end of tiered storage has given up its earlier records, as after an eviction.
         let has_skipped = |node: &Rc<Node>| node.has_printed("replica starts at the end of tiered storage");
         if world.has_replicas() && world.nodes().iter().all(|node| node.id == world.victim.get() || has_skipped(node)) {
             world.irreplaceable_objects.replace(keys.clone());
