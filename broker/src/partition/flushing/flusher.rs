@@ -75,6 +75,8 @@ pub(in crate::partition) struct QueuedFlushes {
     /// Held during a flush that a request waits for. The partition's next such flush blocks on this lock while still
     /// marked as queued, so no third is queued and the partition occupies at most two threads.
     awaited_flush: Mutex<()>,
+    /// Whether the last flush failed.
+    has_failed: AtomicBool,
 }
 
 impl QueuedFlushes {
@@ -332,7 +334,7 @@ fn run_task((partition, reason): Task) {
     // Clear the flag before flushing, so that later appends request another flush.
     partition.queued_flushes.clear(reason);
     let (is_small, started) = (!is_large(partition.log()), Instant::now());
-    flush(&partition);
+    flush(&partition, reason);
     if reason == FlushReason::Awaited {
         let (dir, ended) = (partition.dir(), Instant::now());
         dir.pacer.record_awaited(started, ended);
@@ -380,20 +382,24 @@ fn commit_to_journal(mut tasks: Vec<Task>) -> Vec<Task> {
     tasks
 }
 
-fn flush(partition: &Arc<Partition>) {
+fn flush(partition: &Arc<Partition>, reason: FlushReason) {
     let started = Instant::now();
     let flushed = partition.flush();
     FLUSH_STATS.latency.record_time(started.elapsed());
     if flushed.is_err() {
         FLUSH_STATS.failures.add(1);
     }
+    let had_failed = partition.queued_flushes.has_failed.swap(flushed.is_err(), Ordering::Relaxed);
     match flushed {
         // A log or partition that has already failed is not flushed again, and its first failure was already logged.
         Ok(()) | Err(StorageError::Offline { .. } | StorageError::Poisoned) => {}
         Err(_) if partition.is_offline() => {}
         // Any other error means that a file could not be opened. No data is lost yet, so retry.
         Err(error) => {
-            error!(%partition, %error, "log flush failed; retrying within a second");
+            // Followers and producers ask again far more often than the periodic flush.
+            if !had_failed || reason == FlushReason::Periodic {
+                error!(%partition, %error, "log flush failed; retrying within a second");
+            }
             partition.request_periodic_flush();
         }
     }
