@@ -175,6 +175,10 @@ impl Journal {
             return Ok(());
         }
         let (disk, path, start) = (&*self.disk, self.path(), self.written_bytes());
+        // A crash while an earlier journal is being overwritten would pass for its loss.
+        if format_version::has_journal(disk, &self.dir).map_err(StorageError::io("create", &path))? {
+            remove_files(disk, &self.dir)?;
+        }
         let unless_shut_down = || (!is_shut_down()).then(&mut next_piece);
         let created = JournalFile::create(disk, &path, size_bytes, start, unless_shut_down).and_then(|file| {
             disk.sync_dir(&self.dir)?;
@@ -255,11 +259,13 @@ impl Journal {
         let (path, tail) = (self.path(), self.tail.load(Ordering::Acquire));
         removal::permit(&path.display(), Deletion::EmptyJournal { tail, head: self.written_bytes() })
             .map_err(|error| self.fail(error))?;
-        // Release the file's space first, because `remove_files` needs free space to rewrite the format version. A
-        // failure takes the log directory offline: it leaves a journal file that `create` must not overwrite while the
-        // format version still says that the directory has a journal.
-        let cleared = ring.file.clear(&path).map_err(StorageError::io("write", &path));
-        cleared.and_then(|()| remove_files(&*self.disk, &self.dir)).map_err(|error| self.fail(error))
+        // Release the file's space first, because `remove_files` needs free space to rewrite the format version.
+        ring.file.clear(&path).map_err(|error| self.fail(StorageError::io("write", &path)(error)))?;
+        match remove_files(&*self.disk, &self.dir) {
+            // Another writer has taken that space. The empty journal stays until `create` or the next start.
+            Err(error) if error.is_disk_full() => Ok(()),
+            removed => removed.map_err(|error| self.fail(error)),
+        }
     }
 
     /// Like [`Journal::remove`], but also cancels and prevents [`Journal::create`].

@@ -11,7 +11,7 @@ use storage::file_io::{read_file, write_file};
 use storage::{CheckpointScope, Disk, Journal, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, salvage};
 use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{
-    FaultyDisk, append, config, open_dir, partition, plain_batch, read_all, tempdir, topic_id,
+    Fault, FaultyDisk, Operation, append, config, open_dir, partition, plain_batch, read_all, tempdir, topic_id,
 };
 
 const FORMAT: &str = "/data/ottla-format";
@@ -306,6 +306,26 @@ fn salvage_keeps_the_records_of_the_journal() {
     assert_eq!((planned[0].end_offset, planned[0].claimed_offset), (COMMITS + 1, COMMITS + 1));
     assert_eq!(salvage::apply(&disk, data).unwrap(), planned);
     assert_eq!(open_first(&open_sim(&disk)).unwrap().log_end_offset(), COMMITS + 1);
+}
+
+#[test]
+fn disk_that_fills_up_while_the_journal_is_removed_stays_online() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let dir = open_dir(&disk, path.path());
+    let log = flushed_log(&dir, 0, config());
+    for offset in 1..3 {
+        disk.clear_faults();
+        dir.journal().create(JOURNAL_BYTES).unwrap();
+        assert_eq!(append_and_commit(&log, b"committed"), Some(offset + 1));
+        let error = std::io::ErrorKind::StorageFull;
+        disk.inject(Fault { operation: Operation::Write, suffix: ".tmp", after: 0, times: 1, error });
+        dir.journal().remove().unwrap();
+        assert_eq!(disk.failures(), offset.unsigned_abs());
+    }
+    drop((dir, log));
+    let dir = open_dir(&disk, path.path());
+    assert_eq!(open_first(&dir).unwrap().log_end_offset(), 3);
+    assert!(!dir.journal().path().exists());
 }
 
 /// Commits, flushes and checkpoints run on their own threads, as in the broker.
