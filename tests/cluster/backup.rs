@@ -259,6 +259,24 @@ async fn one_node_is_restored_onto_three_which_restore_a_topic() {
     check_replicas(&nodes, "copy", 1);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_whose_restore_point_is_gone_does_not_hold_up_an_election() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut nodes = start(&[&format!("ottla.bucket=file://{}", directory.path().display())]);
+    run(&nodes.bootstrap, "topic create orders --partitions 1");
+    run_with_input(&nodes.bootstrap, "produce orders", "a\nb\n");
+    run(&nodes.bootstrap, "backup now");
+    nodes.kill(1);
+    nodes.until_leader_replaced(1, "orders").await;
+    run(&nodes.bootstrap, "backup restore-topic orders --as copy");
+    [2, 3].into_iter().for_each(|id| nodes.kill(id));
+    std::fs::remove_dir_all(directory.path().join("points")).unwrap();
+    nodes.restart_all();
+    nodes.until_in_sync(2, "copy").await;
+    check_replicas(&nodes, "copy", 1);
+    assert_eq!(run(&nodes.bootstrap, "consume copy --exit-at-end"), "a\nb");
+}
+
 #[test]
 fn nodes_with_different_buckets_are_reported() {
     let (directories, nodes) = (tempfile::tempdir().unwrap(), TestCluster::prepared(2));

@@ -153,6 +153,12 @@ impl LogReporter {
             (Some(RepairStage::DirOffline), _) => (LogSummary { end: i64::MAX, ..LogSummary::default() }, true),
             (Some(RepairStage::Unreported), _) if state.replicas.len() > 1 => return None,
             (Some(RepairStage::Unreported), _) => (LogSummary::default(), true),
+            // The download may never finish, as its restore point can expire. It must not hold up a replica that has finished.
+            (None, _) if cluster.image().is_restoring(key.0, cluster.node_id()) && state.replicas.len() > 1 => {
+                let has_reported = |id| state.log_election.report_of(id).is_some_and(|report| !report.is_damaged);
+                let unknown_log = LogSummary { end: i64::MAX, ..LogSummary::default() };
+                state.electable_replicas().any(has_reported).then_some((unknown_log, true))?
+            }
             (None, Some(partition)) => {
                 let (implausible_from, is_unreadable) = match problems.bad_tails.get(&key) {
                     Some(BadTail::ImplausibleFrom(offset)) => (Some(*offset), false),
