@@ -1,6 +1,9 @@
 //! An acknowledged DeleteRecords or tombstone stays in effect, whichever replica leads later.
 
-use std::fs;
+use std::collections::BTreeMap;
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 
 use client::{Acks, OutgoingRecord, Producer};
 use protocol::ErrorCode;
@@ -197,4 +200,80 @@ async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
     for segment in segment_paths(&data_dir.join(format!("{TOPIC}-0"))) {
         assert!(!String::from_utf8_lossy(&fs::read(segment).unwrap()).contains("deleted"), "the key is back");
     }
+}
+
+/// Leaves node 1 as the only in-sync replica, damaged at its first batch and without a tombstone. Node 3 is down, and has not
+/// compacted its log. Returns the first segment of node 3.
+async fn damage_leader_that_has_removed_a_tombstone() -> (Supervisor, PathBuf) {
+    let mut nodes = one_partition::prepare(&[COMPACTION, &["ottla.tail.cache.bytes=0"]].concat());
+    nodes.node(3).settings.push("log.cleaner.enable=false".into());
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    let create =
+        format!("kafka-topics --create --topic {TOPIC} --replica-assignment 1:3 --config min.insync.replicas=1");
+    one_partition::run(&mut nodes, &create).await;
+    nodes.wait_until_healthy().await;
+    send(&nodes, "kept", Some(10)).await;
+    // Without this batch, the damage would reach to the end of the gap that follows.
+    send(&nodes, "readable", Some(10)).await;
+    send(&nodes, "deleted", Some(10)).await;
+    compact(&mut nodes).await;
+    send(&nodes, "deleted", None).await;
+    for _ in 0..4 {
+        compact(&mut nodes).await;
+    }
+    assert!(!latest_values(&nodes).await.contains_key("deleted"));
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |_, isr| isr == [1]).await;
+    for _ in 0..2 {
+        compact(&mut nodes).await;
+    }
+    // A pass that is still running would replace the damaged file. The last one leaves one filler in the closed segments.
+    let is_idle = async |nodes: &Supervisor| {
+        let contents = read_partition(&nodes.client().await, TOPIC, 0).await.map_err(|error| error.to_string())?;
+        let fillers = contents.records.iter().filter(|record| record.key.as_deref() == Some(b"filler")).count();
+        (fillers == 2).then_some(()).ok_or_else(|| format!("the log has {fillers} fillers"))
+    };
+    nodes.wait_until("compaction has finished", is_idle).await;
+    let first_segment = |id| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0/{:020}.log", 0));
+    overwrite(&first_segment(1), 70);
+    let follower_segment = first_segment(3);
+    (nodes, follower_segment)
+}
+
+fn overwrite(segment: &Path, position: u64) {
+    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", position).unwrap();
+}
+
+/// Whether each key's last record has a value.
+async fn latest_values(nodes: &Supervisor) -> BTreeMap<String, bool> {
+    let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
+    let key = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
+    records.iter().map(|record| (key(record.key.as_deref().unwrap()), record.value.is_some())).collect()
+}
+
+async fn assert_keys_after_failover_to_node_3(nodes: &mut Supervisor) {
+    nodes.node(3).start();
+    until_state(nodes, 2, |_, isr| isr.contains(&3)).await;
+    nodes.node(1).stop();
+    until_state(nodes, 2, |leader, _| leader == 3).await;
+    until_state(nodes, 3, |leader, _| leader == 3).await;
+    let values = latest_values(nodes).await;
+    assert!(values["kept"]);
+    assert_ne!(values.get("deleted"), Some(&true), "the key is back");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn intact_compacted_log_is_not_mixed_with_that_of_a_damaged_leader() {
+    let (mut nodes, _) = damage_leader_that_has_removed_a_tombstone().await;
+    assert_keys_after_failover_to_node_3(&mut nodes).await;
+    assert!(!nodes.node(3).log().contains("damaged log set aside"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn compacted_logs_that_are_all_damaged_are_mixed_only_where_the_leader_is() {
+    let (mut nodes, follower_segment) = damage_leader_that_has_removed_a_tombstone().await;
+    overwrite(&follower_segment, 1_000);
+    assert_keys_after_failover_to_node_3(&mut nodes).await;
+    assert!(nodes.node(3).log().contains("keys that were deleted may return"));
 }

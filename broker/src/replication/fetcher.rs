@@ -23,6 +23,7 @@ use tracing::{debug, error, info, warn};
 
 use super::failed_appends::{FailedAppend, Resignations};
 use super::gap_epochs::fetch_gap_epochs;
+use super::leader_check::LeaderCheck;
 use super::leader_offsets::fetch_log_ranges;
 use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
@@ -61,7 +62,9 @@ struct FetchFailures {
     has_append_failed: bool,
     /// The fetch offset at which `salvage` last looked for records in this replica's old, damaged logs.
     salvaged_offset: Option<i64>,
+    salvage_count: u32,
     gap_comparison: GapComparison,
+    leader_check: LeaderCheck,
     tier_check: TierCheckWait,
 }
 
@@ -376,7 +379,7 @@ impl ReplicaFetcher {
     /// Drops the batches whose offsets or leader epochs this response does not confirm. Returns false if that is all.
     async fn keep_confirmed(
         &mut self,
-        FetchedPartition { partition, position, batches, .. }: &mut FetchedPartition,
+        FetchedPartition { partition, position, response, batches, .. }: &mut FetchedPartition,
     ) -> bool {
         // The append would stop at such a batch, and the next fetch would return it at once.
         let first = protocol::records::batches(batches).next().and_then(Result::ok);
@@ -393,8 +396,8 @@ impl ReplicaFetcher {
                     let may_miss_tombstones =
                         partition.may_miss_tombstones(self.source, batches, position.fetch.offset)
                             && self.cluster.image().metadata_version() >= MetadataVersion::V2;
-                    if may_miss_tombstones && partition.may_fetch_whole_log(position.fetch.leader_epoch) {
-                        self.cluster.partitions().report_missed_tombstones(partition);
+                    if may_miss_tombstones && let LeaderResponse::Records { log_start, .. } = *response {
+                        self.replace_or_keep_log(partition, position, log_start).await;
                     }
                     return !may_miss_tombstones;
                 }
@@ -406,6 +409,24 @@ impl ReplicaFetcher {
             if !is_gap_confirmed {
                 return false;
             }
+        }
+    }
+
+    /// Has a log that may lack tombstones fetched again, unless that would mix it with the leader's.
+    async fn replace_or_keep_log(&mut self, partition: &Arc<Partition>, position: &FetchPosition, log_start: i64) {
+        let Some(followed) = self.followed.get_mut(&partition.key()) else { return };
+        let (leader, fetch) = (self.source, position.fetch);
+        match followed.errors.leader_check.can_serve(&self.cluster, partition, leader, log_start..fetch.offset).await {
+            Some(true) => self.cluster.partitions().report_missed_tombstones(partition),
+            Some(false) if partition.may_mix_logs(fetch.leader_epoch) => {
+                warn!(
+                    %partition, leader,
+                    "replica keeps its log, because the only in-sync replica is damaged; if this log is an older copy, \
+                     deleted keys may return"
+                );
+                partition.mix_logs(leader);
+            }
+            _ => {}
         }
     }
 
@@ -459,11 +480,15 @@ impl ReplicaFetcher {
     /// moved aside during a repair. Returns whether any were appended.
     async fn salvage(&mut self, partition: &Arc<Partition>, position: FetchPosition) -> bool {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
-        if followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset) {
+        if !partition.may_mix_logs(position.fetch.leader_epoch)
+            || followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset)
+        {
             return false;
         }
-        let replica = Arc::clone(partition);
-        match disk_pool::run(WriterClass::Followers, move || replica.salvage(&position)).await {
+        // Each batch of another compacted log may be one whose tombstone the leader has removed, so start with one.
+        let (replica, batch_count) = (Arc::clone(partition), 2usize.saturating_pow(followed.errors.salvage_count));
+        followed.errors.salvage_count += 1;
+        match disk_pool::run(WriterClass::Followers, move || replica.salvage(&position, batch_count)).await {
             Ok(Ok(true)) => {
                 self.to_send.insert(partition.key());
                 true

@@ -10,6 +10,7 @@ mod fetcher;
 mod follower_sessions;
 mod gap_epochs;
 mod isr;
+mod leader_check;
 mod leader_offsets;
 mod offset_gaps;
 mod peer_defaults;

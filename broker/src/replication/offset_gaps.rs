@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use client::{ClientError, Connection};
 use protocol::ErrorCode;
 use protocol::messages::FetchRequest;
@@ -178,23 +179,38 @@ async fn first_batch(
     partition: &Partition,
     fetch_offset: i64,
 ) -> Result<Option<(i64, u32)>, ClientError> {
-    let wanted =
-        FetchPartition { partition: partition.key().1, fetch_offset, partition_max_bytes: 1, ..Default::default() };
+    let (_, bytes) = fetch_committed(connection, partition, fetch_offset, 1).await?;
+    let first = batches(&bytes).next().and_then(Result::ok);
+    Ok(first.map(|batch| (batch.base_offset(), batch.crc())))
+}
+
+/// Fetches from a replica as a consumer would, which leaves its view of this follower unchanged.
+///
+/// # Errors
+/// If the replica gives no answer about its log.
+pub(super) async fn fetch_committed(
+    connection: &Connection,
+    partition: &Partition,
+    fetch_offset: i64,
+    max_bytes: i32,
+) -> Result<(ErrorCode, Bytes), ClientError> {
+    let (index, partition_max_bytes) = (partition.key().1, max_bytes);
+    let wanted = FetchPartition { partition: index, fetch_offset, partition_max_bytes, ..Default::default() };
     let topics = vec![FetchTopic { topic: partition.topic().into(), partitions: vec![wanted], ..Default::default() }];
-    let request = FetchRequest { max_wait_ms: 0, max_bytes: 1, rack_id: RACK.into(), topics, ..Default::default() };
+    let request = FetchRequest { max_wait_ms: 0, max_bytes, rack_id: RACK.into(), topics, ..Default::default() };
     let response = connection.send_version(&request, FETCH_VERSION).await?;
     if response.responses.is_empty() && response.throttle_time_ms > 0 {
         // A consumer quota has withheld the batch.
         ClientError::check("comparing replicas", ErrorCode::THROTTLING_QUOTA_EXCEEDED, None)?;
     }
-    let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else { return Ok(None) };
+    let Some(data) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
+        return Ok((ErrorCode::NONE, Bytes::new()));
+    };
     if data.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
         // Its metadata or this broker's is out of date, which passes.
         ClientError::check("comparing replicas", data.error_code, None)?;
     }
-    let bytes = data.records.unwrap_or_default().into_bytes();
-    let first = batches(&bytes).next().and_then(Result::ok);
-    Ok(first.map(|batch| (batch.base_offset(), batch.crc())))
+    Ok((data.error_code, data.records.unwrap_or_default().into_bytes()))
 }
 
 #[cfg(test)]

@@ -235,22 +235,27 @@ impl Partition {
         has_stopped_writing.then_some(summary)
     }
 
-    /// Recovers records that the leader cannot provide: appends the next batches from this replica's old, damaged log,
-    /// which was moved aside during repair. The leader checks their epoch and offset with the next fetch. Returns
-    /// whether there were any batches. Blocks on the disk.
-    pub(crate) fn salvage(&self, position: &FetchPosition) -> Result<bool, AppendError> {
+    /// Recovers records that the leader cannot provide: appends up to `batch_count` batches from this replica's old,
+    /// damaged log, which was moved aside during repair. The leader checks their epoch and offset with the next fetch.
+    /// Returns whether there were any batches. Blocks on the disk.
+    pub(crate) fn salvage(&self, position: &FetchPosition, batch_count: usize) -> Result<bool, AppendError> {
         let _pinned = self.locations.pin();
-        let batches = self.log().salvage_next_batches()?;
+        let mut batches = self.log().salvage_next_batches()?;
+        let wanted = protocol::records::batches(&batches).map_while(Result::ok).take(batch_count);
+        batches.truncate(wanted.map(|batch| batch.size_bytes()).sum());
         let mut role = lock(&self.role);
-        let Role::Follower { follower, .. } = &mut *role else { return Ok(false) };
+        let Role::Follower { leader, follower } = &mut *role else { return Ok(false) };
         let log = self.log_range(self.log().last_epoch());
         if batches.is_empty() || follower.fetch(position.fetch.replica, log) != position.fetch {
             return Ok(false);
         }
         follower.limit_high_watermark(log.end);
-        self.note_salvage(follower.leader_epoch());
+        self.mix_logs(*leader);
         let appended = self.log().append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
         info!(partition = %self, offset = log.end, records = appended.records, "the leader cannot provide this offset; copied it from the damaged log that was set aside");
+        if self.log().expects_gaps() {
+            warn!(partition = %self, "no intact replica of a compacted partition has taken over; keys that were deleted may return");
+        }
         Ok(appended.bytes > 0)
     }
 

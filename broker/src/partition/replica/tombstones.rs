@@ -3,7 +3,8 @@
 //!
 //! Compaction removes those records only while every replica is in sync. That does not cover a replica that is new, or has had
 //! them and lost them, as when its volume is restored. Such a replica takes compacted records only from the leader that gave it
-//! all its others, because each replica compacts at its own pace.
+//! all its others, because each replica compacts at its own pace. It mixes two logs only if that leader is damaged, and no other
+//! replica takes over.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
@@ -17,8 +18,8 @@ use crate::clock::wall_ms;
 use crate::mutex::lock;
 use crate::partition::Partition;
 
-/// How long a replica waits for another leader before it tries the same one again, whose read error may have passed.
-const REFETCH_DELAY: Duration = Duration::from_secs(60);
+/// How long a replica waits for an intact one to take over from a damaged leader.
+const INTACT_LEADER_WAIT: Duration = Duration::from_secs(20);
 
 pub(in crate::partition) struct TombstoneGuard {
     is_isr_full: AtomicBool,
@@ -26,8 +27,8 @@ pub(in crate::partition) struct TombstoneGuard {
     is_exposed: AtomicBool,
     /// The leader from which the whole log came.
     only_source: AtomicI32,
-    /// In which leader epoch, and when, records last came from a log that was set aside because the leader cannot read its own.
-    last_salvage: Mutex<Option<(i32, Instant)>>,
+    /// The last leader epoch in which the leader was found to be damaged, and when that first happened.
+    damaged_leader: Mutex<Option<(i32, Instant)>>,
 }
 
 impl TombstoneGuard {
@@ -38,7 +39,7 @@ impl TombstoneGuard {
             is_isr_full: false.into(),
             is_exposed: is_old.into(),
             only_source: NO_LEADER.into(),
-            last_salvage: Mutex::default(),
+            damaged_leader: Mutex::default(),
         }
     }
 }
@@ -61,14 +62,17 @@ impl Partition {
         if !self.is_replicated() || self.tombstones.is_isr_full.load(Ordering::Acquire) { high_watermark } else { 0 }
     }
 
-    pub(in crate::partition) fn note_salvage(&self, leader_epoch: i32) {
-        *lock(&self.tombstones.last_salvage) = Some((leader_epoch, Instant::now()));
+    /// Notes that the leader is damaged. Returns whether its records may now be mixed with this replica's own.
+    pub(crate) fn may_mix_logs(&self, leader_epoch: i32) -> bool {
+        let mut damaged = lock(&self.tombstones.damaged_leader);
+        damaged.take_if(|(epoch, _)| *epoch != leader_epoch);
+        let (_, since) = damaged.get_or_insert_with(|| (leader_epoch, Instant::now()));
+        !self.log().expects_gaps() || since.elapsed() >= INTACT_LEADER_WAIT
     }
 
-    /// Whether fetching the log again may help. A leader that is still damaged would only cause the same salvage.
-    pub(crate) fn may_fetch_whole_log(&self, leader_epoch: i32) -> bool {
-        lock(&self.tombstones.last_salvage)
-            .is_none_or(|(epoch, at)| epoch != leader_epoch || at.elapsed() >= REFETCH_DELAY)
+    /// Lets the records of a damaged `leader` follow this replica's own.
+    pub(crate) fn mix_logs(&self, leader: i32) {
+        self.tombstones.only_source.store(leader, Ordering::Release);
     }
 
     /// Whether the `bytes` that `leader` has from `fetch_offset` on may lack a tombstone or marker for a record in this log.
@@ -86,18 +90,5 @@ impl Partition {
             batch.next_offset().saturating_sub(first_offset) > i64::from(batch.record_count())
         };
         !is_only_source && batches(bytes).map_while(Result::ok).any(is_compacted)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::partition::fixture::Fixture;
-
-    #[tokio::test]
-    async fn log_is_not_fetched_again_at_once_from_a_leader_that_needed_a_salvage() {
-        let fixture = Fixture::new(0);
-        assert!(fixture.partition.may_fetch_whole_log(3));
-        fixture.partition.note_salvage(3);
-        assert_eq!([3, 4].map(|epoch| fixture.partition.may_fetch_whole_log(epoch)), [false, true]);
     }
 }
