@@ -146,6 +146,17 @@ pub(crate) enum LastRecord {
     /// The producer has written no data in its current epoch (the value), so the transaction marker with that epoch
     /// must be kept.
     Marker(i16),
+    /// The last batch may be truncated, which would make an earlier one the last. So all are kept.
+    Uncommitted,
+}
+
+impl LastRecord {
+    /// Accounts for the records from `high_watermark` on being uncommitted.
+    pub(crate) fn doubt_from(&mut self, high_watermark: i64) {
+        if !matches!(self, LastRecord::Data(offset) if *offset < high_watermark) {
+            *self = LastRecord::Uncommitted;
+        }
+    }
 }
 
 impl ProducerStates {

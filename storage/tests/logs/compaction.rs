@@ -241,6 +241,31 @@ fn tombstone_is_kept_for_delete_retention_ms_after_the_first_pass() {
 }
 
 #[test]
+fn last_committed_batch_of_a_producer_outlasts_an_uncommitted_one() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
+    let produce = |sequence| {
+        let mut builder = BatchBuilder::new(0).producer(7, 0, sequence);
+        builder.append(0, Some(b"a"), Some(b"old"), &[]);
+        log.append_as_leader(builder.build().freeze(), 0, AppendOrigin::Client, 0).unwrap();
+    };
+    let sequences_after_pass = |high_watermark| {
+        log.set_high_watermark(high_watermark);
+        log.compact(0, MAP_BYTES, &NoThrottle).unwrap().unwrap();
+        let bytes = chunks(&log).concat();
+        let own = batches(&bytes).map(Result::unwrap).filter(|batch| batch.producer_id() == 7);
+        own.map(|batch| batch.base_sequence()).collect::<Vec<_>>()
+    };
+    produce(0);
+    put(&log, "a", Some("new"), 0);
+    roll(&log, 0);
+    produce(1);
+    assert_eq!(sequences_after_pass(log.log_end_offset() - 1), [0, 1]);
+    roll(&log, 0);
+    assert_eq!(sequences_after_pass(log.log_end_offset()), [1]);
+}
+
+#[test]
 fn the_active_segment_and_young_records_are_not_compacted() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let lagging = LogConfig { segment_bytes: 1 << 20, min_compaction_lag_ms: 500, ..config() };

@@ -175,7 +175,9 @@ impl PartitionLog {
         let range = self.dirty_range(now_ms).map(|range| range.start..range.end.min(limits.end_offset));
         let Some(range) = range.filter(|range| !range.is_empty()) else { return Ok(None) };
         self.flush_markers()?;
-        let mut map = OffsetMap::new(map_bytes);
+        // Read these first, so that those of a busy producer are committed by the time the map is built.
+        let mut producers = lock(&self.writer).producers.last_records();
+        let (mut map, written_end) = (OffsetMap::new(map_bytes), self.log_end_offset());
         let segments = self.segments();
         let count_below = |end| segments.partition_point(|segment| segment.base_offset() < end);
         let dirty = &segments[count_below(range.start + 1).saturating_sub(1)..=count_below(range.end)];
@@ -184,7 +186,10 @@ impl PartitionLog {
             return Ok(None);
         }
         let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
-        let producers = lock(&self.writer).producers.last_records();
+        let high_watermark = self.high_watermark().unwrap_or(i64::MAX);
+        if high_watermark < written_end {
+            producers.values_mut().for_each(|last| last.doubt_from(high_watermark));
+        }
         let rewriter = Rewriter {
             log: self,
             config: self.config(),

@@ -183,10 +183,13 @@ impl Rewriter<'_> {
         Ok(if self.throttle.throttle(bytes as u64) { outcome } else { RewriteOutcome::Interrupted })
     }
 
+    fn may_be_last(&self, batch: &Batch<'_>, record: LastRecord) -> bool {
+        self.producers.get(&batch.producer_id()).is_some_and(|last| [record, LastRecord::Uncommitted].contains(last))
+    }
+
     fn filter_marker(&self, batch: &Batch<'_>, marker: MarkerRetention) -> Result<BatchRetention, DecompressError> {
         // Keep a producer's last marker: without it, an idle producer's old epoch would no longer be fenced.
-        let last = LastRecord::Marker(batch.producer_epoch());
-        let is_last = self.producers.get(&batch.producer_id()) == Some(&last);
+        let is_last = self.may_be_last(batch, LastRecord::Marker(batch.producer_epoch()));
         if batch.last_offset() >= self.end || marker != MarkerRetention::Unneeded || is_last {
             return Ok(BatchRetention::Keep);
         }
@@ -207,8 +210,7 @@ impl Rewriter<'_> {
         }
         // Keep a producer's last batch: without it, the producer would get an out-of-order sequence error after a
         // broker restart.
-        let last = LastRecord::Data(batch.last_offset());
-        let is_last = batch.has_producer_id() && self.producers.get(&batch.producer_id()) == Some(&last);
+        let is_last = batch.has_producer_id() && self.may_be_last(batch, LastRecord::Data(batch.last_offset()));
         if batch.record_count() == 0 {
             return Ok(if is_last { BatchRetention::Keep } else { BatchRetention::Drop });
         }
