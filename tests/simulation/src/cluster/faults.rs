@@ -1,6 +1,5 @@
 //! The faults. Each is a task that undoes what it can when its time is up or the round ends, and several run at once.
 
-use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,9 +11,9 @@ use tokio::time::sleep;
 
 use super::clients::stalled;
 use super::damage::{self, Damage, Pending};
+use super::losable_objects::losable;
 use super::node::Node;
 use super::outage;
-use super::plan::TIERED;
 use super::world::World;
 
 const DURATION_MAX_MS: u64 = 30_000;
@@ -332,16 +331,7 @@ impl Strike<'_> {
             bucket.set_mode(Mode::Healthy);
             return;
         }
-        let mut keys = bucket.keys();
-        // A replica that starts at the end of tiered storage has given up its earlier records, as after an eviction.
-        let has_skipped = |node: &Rc<Node>| node.has_printed("replica starts at the end of tiered storage");
-        if world.has_replicas() && world.nodes().iter().all(|node| node.id == world.victim.get() || has_skipped(node)) {
-            world.irreplaceable_objects.replace(keys.clone());
-        }
-        let is_last_copy = |key: &str| {
-            world.irreplaceable_objects.borrow().iter().any(|old| old == key || is_uploaded_again(old, key))
-        };
-        keys.retain(|key| !world.plan.topics.contains(&TIERED) || !is_last_copy(key));
+        let mut keys = losable(world, bucket.keys());
         // There are far more of some kinds than of others.
         let kind = world.pick(&["slices/", "slices/", "shared/", "points/", ""]).unwrap_or_default();
         keys.retain(|key| key.contains(kind));
@@ -352,16 +342,6 @@ impl Strike<'_> {
             world.has_lost_objects.set(true);
         }
     }
-}
-
-/// Whether the slice `new` starts before `old` ends. The replica that uploaded it may have been the last to have the records.
-fn is_uploaded_again(old: &str, new: &str) -> bool {
-    fn parse(key: &str) -> Option<((&str, i64), Range<i64>)> {
-        let (partition, name) = key.rsplit_once('/')?;
-        let mut numbers = name.split('-').map(|number| number.parse::<i64>().ok());
-        Some(((partition, numbers.next()??), numbers.next()??..numbers.next()??))
-    }
-    parse(old).zip(parse(new)).is_some_and(|((revision, old), (other, new))| revision == other && new.start < old.end)
 }
 
 /// A broker is idle most of the time, so this usually pauses it in the middle of an operation.

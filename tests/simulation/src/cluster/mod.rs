@@ -16,6 +16,7 @@ mod faults;
 mod import;
 mod last_copy;
 mod ledger;
+mod losable_objects;
 mod mirror;
 mod node;
 mod operator;
