@@ -4,6 +4,9 @@
 //! `dispatch.rs`, the table of supported APIs. `server/connection.rs` feeds it requests, and it calls into
 //! `handlers/`.
 
+// Proving that the mirror handler's future is `Send` takes about the default limit, and more in some incremental builds.
+#![recursion_limit = "256"]
+
 mod authn;
 mod authz;
 mod backup;
