@@ -179,7 +179,9 @@ impl Leader<'_> {
     /// Checks that all members but the `excluded` ones announced `version` in their last handshake.
     fn check_last_releases(&self, version: MetadataVersion, excluded: &[RaftId]) -> Result<(), ApiError> {
         let mut others = self.members().filter(|(id, _)| **id != self.handles.id && !excluded.contains(id));
-        if let Some((_, older)) = others.find(|(_, member)| self.node.connections.metadata_version(member) < version) {
+        if let Some((_, older)) =
+            others.find(|(_, member)| self.node.connections.remembered_metadata_version(member) < version)
+        {
             return Err(older_release(older.node_id, version));
         }
         if version > MetadataVersion::LATEST {

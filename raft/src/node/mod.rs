@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::ServerState;
-use state::cluster::{Image, NodeState, Removal};
+use state::cluster::{Image, MetadataVersion, NodeState, Removal};
 use storage::Disk;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
@@ -192,7 +192,11 @@ impl Node {
             self.me.secret_rollout.save(&self.disk, &self.dir.join(METADATA_DIR)).await;
         }
         let membership = handles.membership();
-        let is_member = |member_id: &str| membership.nodes().any(|(_, member)| member.directory_id == member_id);
+        // A saved position also says that its member has not been rolled back to metadata version 1.
+        let is_rolled_back = |member| self.connections.announced_metadata_version(member) == Some(MetadataVersion::V1);
+        let is_member = |member_id: &str| {
+            membership.nodes().any(|(_, member)| member.directory_id == member_id && !is_rolled_back(member))
+        };
         // Saving keeps only the positions of members, so skip it on a learner that has no log yet and does not know the
         // members.
         if membership.log_id().is_some() {

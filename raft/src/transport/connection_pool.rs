@@ -375,6 +375,14 @@ impl ConnectionPool {
         self.announced_metadata_version(member).unwrap_or_default()
     }
 
+    /// Like [`ConnectionPool::metadata_version`], but outlasts a restart: only releases with version 2 send their positions.
+    pub(crate) fn remembered_metadata_version(&self, member: &Member) -> MetadataVersion {
+        let has_position = || self.peer_positions.positions().contains_key(&member.directory_id);
+        self.announced_metadata_version(member)
+            .or_else(|| has_position().then_some(MetadataVersion::V2))
+            .unwrap_or_default()
+    }
+
     /// The metadata version in the member's last handshake, or `None` if it has not connected to this process.
     pub(crate) fn announced_metadata_version(&self, member: &Member) -> Option<MetadataVersion> {
         lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version)

@@ -199,6 +199,26 @@ async fn cluster_raises_its_version_to_repair_a_replica_and_on_request() {
     await_format(&mut nodes, 4).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repair_raises_the_version_although_a_node_has_stayed_down_since_all_stopped() {
+    let mut nodes = three_nodes::start_from(&release(FORMAT_1_RELEASE).join(three_nodes::STOPPED));
+    nodes.wait_until_healthy().await;
+    await_format(&mut nodes, 1).await;
+    let have_met = async |nodes: &Supervisor| {
+        let saved = |id| fs::read(nodes.nodes[&id].data_dir.join("ottla-metadata/peer-positions")).unwrap_or_default();
+        let peer_counts = [1, 2].map(|id| String::from_utf8_lossy(&saved(id)).matches("\":{").count());
+        (peer_counts == [2, 2]).then_some(()).ok_or(format!("they know {peer_counts:?} peers"))
+    };
+    nodes.wait_until("nodes 1 and 2 have heard from their peers", have_met).await;
+    nodes.kill_all();
+    fs::remove_dir_all(nodes.node(1).data_dir.join(format!("{IDEMPOTENT_TOPIC}-0"))).unwrap();
+    [1, 2].into_iter().for_each(|id| nodes.node(id).start());
+    let is_raised = async |nodes: &Supervisor| {
+        (format(&nodes.nodes[&1].data_dir) == 2).then_some(()).ok_or("it has not".to_owned())
+    };
+    nodes.wait_until("the repair has raised the version", is_raised).await;
+}
+
 async fn await_format(nodes: &mut Supervisor, expected: u32) {
     let has_format = async |nodes: &Supervisor| {
         let formats: Vec<u32> = nodes.nodes.values().map(|node| format(&node.data_dir)).collect();
