@@ -22,6 +22,7 @@ use super::service::Backup;
 use super::step::{Request, Response, Stage, Step};
 use crate::clock::wall_ms;
 use crate::cluster::new_id;
+use crate::mutex::lock;
 use crate::remote::Activity;
 
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -78,6 +79,7 @@ impl Attempt<'_> {
         if is_requested || last.is_some_and(|last| last.invalidations != point.invalidations) {
             backup.audit(&point.key).await?;
         }
+        *lock(&backup.own_point) = (times.completed_ms, point.key.is_partial);
         backup.cluster.change_backup(BackupChange::CompletePoint { generation, number, times }).await?;
         Ok(point)
     }

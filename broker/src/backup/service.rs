@@ -25,6 +25,8 @@ pub(crate) struct Backup {
     pub(super) participant: Participant,
     /// A client is waiting for a restore point that starts after this time.
     pub(super) requested_after_ms: watch::Sender<i64>,
+    /// When this broker last completed a restore point, and whether that is partial.
+    pub(super) own_point: std::sync::Mutex<(i64, bool)>,
     /// The newest restore point that this broker has audited. The lock serializes the audits.
     pub(super) audited: Mutex<Option<PointKey>>,
 }
@@ -34,8 +36,8 @@ impl Backup {
         let (cluster, remote) = (Arc::clone(cluster), Arc::clone(cluster.partitions().remote()?));
         let uploader = Arc::new(Uploader::new(&cluster, &remote));
         let participant = Participant::new(&uploader, transactions);
-        let (requested_after_ms, audited) = (watch::Sender::new(0), Mutex::default());
-        Some(Arc::new(Backup { cluster, remote, uploader, participant, requested_after_ms, audited }))
+        let (requested_after_ms, own_point, audited) = (watch::Sender::new(0), Default::default(), Mutex::default());
+        Some(Arc::new(Backup { cluster, remote, uploader, participant, requested_after_ms, own_point, audited }))
     }
 
     /// See [`RemoteStorage::is_writable`].

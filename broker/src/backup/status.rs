@@ -15,6 +15,7 @@ use super::service::Backup;
 use super::step::{BrokerStatus, Request, Response};
 use crate::clock::wall_ms;
 use crate::cluster::Cluster;
+use crate::mutex::lock;
 use crate::remote::Activity;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,6 +38,7 @@ impl Backup {
             ..Default::default()
         };
         response.problems.extend(key_problem(&brokers, &statuses).into_iter().chain(retention_hold(&self.cluster)));
+        let own_points: Option<Vec<_>> = statuses.iter().map(|status| status.own_point).collect();
         for (broker_id, status) in brokers.into_iter().zip(statuses) {
             let other = |(summary, detail)| BackupProblem { broker_id, summary, detail, ..Default::default() };
             response.problems.extend(status.other_problems.into_iter().map(other));
@@ -49,6 +51,9 @@ impl Backup {
                 blocks_restore_points: activity == Activity::RestorePoints,
                 blocks_restores: activity == Activity::Restore,
             }));
+        }
+        if let Some(own_points) = own_points.filter(|_| point_after_ms > 0) {
+            confirm_point(&mut response, &own_points, self.cluster.node_id());
         }
         response
     }
@@ -69,6 +74,7 @@ impl Backup {
                 .collect(),
             writing_key: archive.keys().writing_key(),
             keys: archive.keys().ids().collect(),
+            own_point: Some(*lock(&self.own_point)),
         }
     }
 
@@ -84,7 +90,24 @@ impl Backup {
     /// Stands in for a broker whose keys and clock are unknown.
     fn own_status_without_activity(&self) -> BrokerStatus {
         let BrokerStatus { now_ms, writing_key, keys, .. } = self.own_status();
-        BrokerStatus { now_ms, writing_key, keys, ..Default::default() }
+        BrokerStatus { now_ms, writing_key, keys, own_point: Some((0, false)), ..Default::default() }
+    }
+}
+
+/// Tells a client that waits for a restore point whether the newest is partial, or has it wait for the next. Only the broker
+/// that took the point knows, and its problem ends when another one takes over.
+fn confirm_point(response: &mut BackupResponse, own_points: &[(i64, bool)], broker_id: i32) {
+    let is_about_partial = |problem: &BackupProblem| problem.summary == backup_summary::PARTIAL_POINT;
+    match own_points.iter().find(|(completed_ms, _)| *completed_ms == response.point_completed_ms) {
+        None => response.point_started_ms = 0,
+        Some((_, false)) => response.problems.retain(|problem| !is_about_partial(problem)),
+        Some((_, true)) if response.problems.iter().any(is_about_partial) => {}
+        Some((_, true)) => response.problems.push(BackupProblem {
+            broker_id,
+            summary: backup_summary::PARTIAL_POINT.to_owned(),
+            detail: "run the command again".to_owned(),
+            ..Default::default()
+        }),
     }
 }
 
@@ -128,4 +151,21 @@ pub(crate) fn status_without_bucket(cluster: &Cluster) -> BackupResponse {
         ..Default::default()
     });
     BackupResponse { problems: problem.into_iter().collect(), ..Default::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_client_is_not_given_a_partial_point_as_complete_after_a_failover() {
+        let confirm = |own_points: &[(i64, bool)]| {
+            let mut response = BackupResponse { point_started_ms: 5, point_completed_ms: 7, ..Default::default() };
+            confirm_point(&mut response, own_points, 1);
+            (response.point_started_ms, response.problems.len())
+        };
+        assert_eq!(confirm(&[(0, false), (7, false)]), (5, 0));
+        assert_eq!(confirm(&[(0, false), (7, true)]), (5, 1), "the broker that took it is no longer the coordinator");
+        assert_eq!(confirm(&[(0, false), (3, false)]), (0, 0), "that broker is down");
+    }
 }

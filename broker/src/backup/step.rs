@@ -89,4 +89,7 @@ pub(super) struct BrokerStatus {
     pub(super) writing_key: Option<KeyId>,
     #[serde(default)]
     pub(super) keys: Vec<KeyId>,
+    /// See `Backup::own_point`. Earlier releases do not send it.
+    #[serde(default)]
+    pub(super) own_point: Option<(i64, bool)>,
 }

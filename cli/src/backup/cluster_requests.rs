@@ -96,12 +96,14 @@ pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
     let after = wait.run(cluster, &args.wait).await?;
     // That answer may have collected the problems just before the point was completed.
     let problems = enabled_status(cluster).await?.problems;
+    // A failover, or the next point, may have ended this problem since.
+    let partial = after.problems.iter().filter(|problem| problem.summary == PARTIAL_POINT);
     let is_lacking = |problem: &&BackupProblem| match problem.summary.as_str() {
         INCOMPLETE_POINT | PARTIAL_POINT => true,
         UNCHECKED_TIERED_STORAGE => args.full,
         _ => false,
     };
-    if let Some(BackupProblem { summary, detail, .. }) = problems.iter().find(is_lacking) {
+    if let Some(BackupProblem { summary, detail, .. }) = problems.iter().chain(partial).find(is_lacking) {
         return Err(Failure::Input(format!("{summary}\n  {detail}")));
     }
     eprintln!("created a restore point in generation {}", after.generation);
