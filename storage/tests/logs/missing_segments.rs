@@ -149,12 +149,14 @@ fn any_one_file_accounts_for_deleted_segments() {
 
 #[test]
 fn replica_that_may_lack_its_last_segment_counts_as_truncated() {
-    for kept in [0, SEGMENTS - 1, SEGMENTS] {
+    for kept in [0, 1, SEGMENTS - 1, SEGMENTS] {
         let disk = populate(0);
         let before_checkpoint = [MANIFEST, "/data/recovery-point-offset-checkpoint", "/data/.kafka_cleanshutdown"];
         let final_snapshot = segment(SEGMENTS).with_extension("snapshot");
         let lost = before_checkpoint.into_iter().map(PathBuf::from).chain([final_snapshot]);
         lost.chain((kept..SEGMENTS).map(segment)).for_each(|path| disk.remove_file(&path).unwrap());
+        // Old snapshots are removed in time.
+        drop(disk.remove_file(&segment(1).with_extension("snapshot")));
         let dir = open_dir(&disk);
         assert_eq!(open(&dir, true).unwrap().log_end_offset(), kept);
         assert_eq!(dir.was_truncated(&partition(0)), kept < SEGMENTS, "{kept} segments are left");

@@ -195,9 +195,8 @@ pub(crate) fn open(
         open_active(&loader, *active, is_clean, &mut segments, &mut epochs)?;
     // Only the manifest would show that a segment is missing which is newer than the recovery point.
     if manifest.is_empty()
-        && last_snapshot >= Some(end)
-        && reread_bytes > 0
-        && checkpointed.may_have_rolled(disk, dir, end)?
+        && (last_snapshot > Some(end) && checkpointed.is_replicated
+            || last_snapshot == Some(end) && reread_bytes > 0 && checkpointed.may_have_rolled(disk, dir, end)?)
     {
         before_truncation();
     }
