@@ -34,6 +34,9 @@ use crate::wal::{Checkpoint, WalPosition};
 
 /// The interval between polls of the peers.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Each poll connects to every peer, so a node that has waited for `QUICK_POLL_TIME` polls less often.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const QUICK_POLL_TIME: Duration = Duration::from_secs(1);
 /// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last
 /// node may be the only one that can reveal that a data directory was restored from a backup.
 const ABSENT_PEER_GRACE: Duration = Duration::from_secs(3);
@@ -174,7 +177,7 @@ impl Node {
 
     /// Polls the peers until this node is admitted or must stop.
     async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: StoredState) -> Result<AdmittedNode, RaftError> {
-        let (mut wait_reporter, mut grace_start) = (WaitReporter::new(self), None);
+        let (mut wait_reporter, mut grace_start, started) = (WaitReporter::new(self), None, Instant::now());
         let next_member_id = stored.directory.state.meta.next_member_id()?;
         loop {
             self.set_log_summary(stored.summary.clone());
@@ -232,7 +235,7 @@ impl Node {
                 self.publish_stored_view(&mut stored).await;
             }
             wait_reporter.report(&round);
-            sleep(POLL_INTERVAL).await;
+            sleep(if started.elapsed() < QUICK_POLL_TIME { POLL_INTERVAL } else { SLOW_POLL_INTERVAL }).await;
         }
     }
 
