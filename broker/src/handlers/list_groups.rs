@@ -38,6 +38,8 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> Hand
                 Err(code) => response.error_code = code,
             }
         }
+        // Encoding copies the list, and the pages of the previous response may have been freed only by now.
+        context.broker.memory().will_allocate(response.groups.iter().map(|listed| listed.group_id.len()).sum());
         response
     })
 }

@@ -55,6 +55,11 @@ pub(crate) async fn handle(
                 Err(code) => return ListTransactionsResponse { error_code: code, ..Default::default() },
             }
         }
+        // Encoding copies the list, and the pages of the previous response may have been freed only by now.
+        context
+            .broker
+            .memory()
+            .will_allocate(response.transaction_states.iter().map(|listed| listed.transactional_id.len()).sum());
         response
     })
 }
