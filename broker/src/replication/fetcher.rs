@@ -62,6 +62,7 @@ struct FetchFailures {
     has_append_failed: bool,
     /// The fetch offset at which `salvage` last looked for records in this replica's old, damaged logs.
     salvaged_offset: Option<i64>,
+    /// How often `salvage` has looked. Each time, it may copy twice as many batches.
     salvage_count: u32,
     gap_comparison: GapComparison,
     leader_check: LeaderCheck,

@@ -151,8 +151,8 @@ pub(crate) enum LastRecord {
 }
 
 impl LastRecord {
-    /// Accounts for the records from `high_watermark` on being uncommitted.
-    pub(crate) fn doubt_from(&mut self, high_watermark: i64) {
+    /// Becomes `Uncommitted` unless it is known to lie below `high_watermark`. The offset of a marker is not known.
+    pub(crate) fn mark_uncommitted_from(&mut self, high_watermark: i64) {
         if !matches!(self, LastRecord::Data(offset) if *offset < high_watermark) {
             *self = LastRecord::Uncommitted;
         }

@@ -188,7 +188,7 @@ impl PartitionLog {
         let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
         let high_watermark = self.high_watermark().unwrap_or(i64::MAX);
         if high_watermark < written_end {
-            producers.values_mut().for_each(|last| last.doubt_from(high_watermark));
+            producers.values_mut().for_each(|last| last.mark_uncommitted_from(high_watermark));
         }
         let rewriter = Rewriter {
             log: self,
