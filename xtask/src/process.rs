@@ -21,7 +21,7 @@ pub(crate) fn clippy_env() -> Vec<(&'static str, &'static str)> {
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Time between SIGTERM and SIGKILL.
+/// How long processes get to exit after SIGTERM, and again after SIGKILL.
 const KILL_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Returns a `cargo` command that does not inherit xtask's package variables.
@@ -76,16 +76,19 @@ pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitSta
     Ok(None)
 }
 
-/// Kills a process and its descendants, which are found through `/proc`. Signaling the process group is not an option:
-/// children stay in xtask's own group, so that Ctrl-C reaches them.
+/// Kills a process and its descendants, which are found through `/proc`, and waits until they have exited, so that their
+/// ports and files are free. Signaling the process group is not an option: children stay in xtask's own group, so that
+/// Ctrl-C reaches them.
 fn kill_tree(child: &mut Child) {
-    let process_tree = descendants(child.id());
-    signal(&process_tree, "TERM");
-    let deadline = Instant::now() + KILL_GRACE_PERIOD;
-    while Instant::now() < deadline && matches!(child.try_wait(), Ok(None)) {
-        sleep(POLL_INTERVAL);
+    let mut process_tree = descendants(child.id());
+    for name in ["TERM", "KILL"] {
+        signal(&process_tree, name);
+        let deadline = Instant::now() + KILL_GRACE_PERIOD;
+        while !process_tree.is_empty() && Instant::now() < deadline {
+            sleep(POLL_INTERVAL);
+            process_tree.retain(is_running);
+        }
     }
-    signal(&process_tree, "KILL");
     let _ = child.wait();
 }
 
@@ -93,11 +96,19 @@ fn descendants(root: u32) -> Vec<u32> {
     let mut process_tree = vec![root];
     let mut index = 0;
     while let Some(&parent) = process_tree.get(index) {
-        let children = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap_or_default();
-        process_tree.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
+        // The kernel lists a child under the thread that started it.
+        for thread in fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten() {
+            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+            process_tree.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
+        }
         index += 1;
     }
     process_tree
+}
+
+/// A zombie has exited, and only waits for its parent.
+fn is_running(pid: &u32) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|status| !status.contains("State:\tZ"))
 }
 
 fn signal(pids: &[u32], name: &str) {
@@ -113,16 +124,21 @@ pub(crate) fn is_installed(program: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader};
+
     use super::*;
 
     #[test]
     fn timed_out_process_is_killed_with_its_children() {
-        let child = Command::new("sh").args(["-c", "sleep 1000 & wait"]).spawn().expect("sh exists");
-        let process_tree = descendants(child.id());
-        let status = wait(child, Duration::from_millis(300)).expect("waiting for the child succeeds");
-        assert!(status.is_none());
-        let is_running =
-            |pid: &u32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains("sleep"));
-        assert!(!process_tree.iter().any(is_running));
+        // The child outlives the shell: it takes a moment to exit after SIGTERM.
+        let slow_child = "trap 'sleep 0.3; exit' TERM; echo $$; for _ in $(seq 600); do sleep 0.1; done";
+        let mut shell = Command::new("sh");
+        let mut shell = shell.args(["-c", "sh -c \"$0\" & wait", slow_child]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        BufReader::new(shell.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        let pids = [shell.id(), line.trim().parse().unwrap()];
+        assert!(pids.iter().all(is_running));
+        assert_eq!(wait(shell, Duration::ZERO), Ok(None));
+        assert!(!pids.iter().any(is_running));
     }
 }
