@@ -465,6 +465,8 @@ async fn acknowledged_records_survive_repeated_leader_changes() {
         for step in 0..300 {
             let id = rng.i32(1..=BROKERS);
             match rng.u8(0..20) {
+                // Otherwise the number of acknowledgments would depend on how soon the flush thread runs.
+                0..8 if id == brokers.state().leader => assert_eq!(flush_all(&[brokers.partition(id)]).await, [Ok(())]),
                 0..8 => brokers.fetch(id).await,
                 8..15 => {
                     let (leader, value) = (brokers.state().leader, step.to_string());
