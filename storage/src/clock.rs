@@ -12,8 +12,14 @@ pub fn replace_clock(wall_ms: fn() -> i64) {
 
 /// Returns the milliseconds since the Unix epoch.
 pub(crate) fn wall_ms() -> i64 {
-    match REPLACEMENT.get() {
-        Some(wall_ms) => wall_ms(),
-        None => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64),
-    }
+    REPLACEMENT.get().map_or_else(system_ms, |wall_ms| wall_ms())
+}
+
+/// Returns [`wall_ms`], unless the system clock has reached it.
+pub(crate) fn wall_ms_if_system_is_behind() -> Option<i64> {
+    REPLACEMENT.get().map(|wall_ms| wall_ms()).filter(|now_ms| *now_ms > system_ms())
+}
+
+fn system_ms() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
 }

@@ -134,6 +134,30 @@ async fn what_a_node_stores_while_its_clock_is_behind_does_not_expire_early() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_without_timestamps_do_not_expire_by_a_clock_that_was_behind() {
+    let mut nodes = one_partition::prepare(&SETTINGS);
+    // The kernel's clock dates the files and cannot be shifted, so the others are set ahead of it.
+    let clock = ShiftedClock::build(nodes.root(), 30);
+    [2, 3].into_iter().for_each(|id| nodes.node(id).preload = Some(clock.library.clone()));
+    one_partition::start(&mut nodes).await;
+    until_logged(&mut nodes, 1, "days behind").await;
+    let record = OutgoingRecord { timestamp_ms: -1, value: Some(vec![0; 600_000].into()), ..OutgoingRecord::default() };
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
+    for _ in 0..3 {
+        producer.send(TOPIC, 0, std::slice::from_ref(&record)).await.unwrap();
+    }
+
+    nodes.node(1).stop();
+    nodes.node(1).preload = Some(clock.library.clone());
+    nodes.node(1).start();
+    nodes.wait_until_healthy().await;
+    run(&mut nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
+    until_state(&mut nodes, 1, |leader, _| leader == 1).await;
+    await_retention_checks(&mut nodes, "probe", 1).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn timestamps_do_not_follow_a_clock_that_goes_back_without_a_majority_to_correct_it() {
     let mut nodes = one_partition::prepare(&["log.message.timestamp.type=LogAppendTime"]);
     one_partition::start(&mut nodes).await;

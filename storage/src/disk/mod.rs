@@ -20,7 +20,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rustix::fs::{FlockOperation, flock};
@@ -110,6 +110,12 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     }
     /// Returns the modification time, in ms since the Unix epoch.
     fn modified_ms(&self) -> io::Result<i64>;
+    /// Sets the modification time where that is possible. Only the file's owner may.
+    fn set_modified_ms(&self, time_ms: i64) {
+        if let (Some(file), Ok(time_ms)) = (self.os_file(), time_ms.try_into()) {
+            let _ = file.set_modified(UNIX_EPOCH + Duration::from_millis(time_ms));
+        }
+    }
     /// Returns an identifier of the file that survives renames and restarts, and differs for a copy of the file. `None`
     /// if the file system provides no such value.
     fn identity(&self) -> Option<String> {
@@ -260,6 +266,15 @@ impl Disk for OsDisk {
     }
 }
 
+impl OsFile {
+    /// Records without timestamps expire by their file's modification time, which the kernel takes from the system clock.
+    fn correct_modification_time(&self) {
+        if let Some(now_ms) = crate::clock::wall_ms_if_system_is_behind() {
+            self.set_modified_ms(now_ms);
+        }
+    }
+}
+
 impl DiskFile for OsFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
@@ -282,7 +297,7 @@ impl DiskFile for OsFile {
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("writing", Arc::clone(&self.path), bytes.len() as u64);
         self.unflushed_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        self.file.write_all_at(bytes, position)
+        self.file.write_all_at(bytes, position).inspect(|()| self.correct_modification_time())
     }
 
     fn read_at(&self, mut buffer: &mut [u8], mut position: u64) -> io::Result<usize> {
@@ -328,6 +343,6 @@ impl DiskFile for OsFile {
 
     fn set_len(&self, length: u64) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("truncating", Arc::clone(&self.path), 0);
-        self.file.set_len(length)
+        self.file.set_len(length).inspect(|()| self.correct_modification_time())
     }
 }

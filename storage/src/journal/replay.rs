@@ -224,6 +224,8 @@ struct ReplayedSegment {
     path: PathBuf,
     file: Arc<dyn DiskFile>,
     length: u64,
+    /// The modification time before the replay.
+    modified_ms: i64,
 }
 
 impl Replay<'_> {
@@ -300,8 +302,10 @@ impl ReplayedLog {
         if self.segment.as_ref().is_none_or(|segment| segment.base_offset != base_offset) {
             self.sync()?;
             let path = self.dir.join(file_name(base_offset, ".log"));
-            self.segment = match disk.open(&path, false).and_then(|file| Ok((file.len()?, file))) {
-                Ok((length, file)) => Some(ReplayedSegment { base_offset, path, file, length }),
+            self.segment = match disk.open(&path, false).and_then(|file| Ok((file.len()?, file.modified_ms()?, file))) {
+                Ok((length, modified_ms, file)) => {
+                    Some(ReplayedSegment { base_offset, path, file, length, modified_ms })
+                }
                 Err(error) if error.kind() == ErrorKind::NotFound => None,
                 Err(error) => return Err(StorageError::io("open", &path)(error)),
             };
@@ -311,6 +315,10 @@ impl ReplayedLog {
 
     fn sync(&self) -> Result<(), StorageError> {
         let Some(segment) = &self.segment else { return Ok(()) };
+        // A power loss can reset the clock, and records without timestamps expire by their file's modification time.
+        if segment.file.modified_ms().is_ok_and(|modified_ms| modified_ms < segment.modified_ms) {
+            segment.file.set_modified_ms(segment.modified_ms);
+        }
         segment.file.sync().map_err(StorageError::io("flush", &segment.path))
     }
 }

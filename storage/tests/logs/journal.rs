@@ -3,6 +3,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use fastrand::Rng;
 use protocol::records::BatchBuilder;
@@ -101,6 +102,21 @@ fn one_flush_makes_many_logs_durable() {
     for index in 0..40 {
         assert!(read_all(&dir.open_log(&partition(index), topic_id(1), config()).unwrap(), 0) == expected);
     }
+}
+
+#[test]
+fn replay_with_a_clock_that_went_back_does_not_age_the_records() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let dir = open_dir(&disk, path.path());
+    let log = flushed_log(&dir, 0, config());
+    dir.journal().create(JOURNAL_BYTES).unwrap();
+    assert_eq!(append_and_commit(&log, b"committed"), Some(2));
+    drop((dir, log));
+    let segment = std::fs::File::open(path.path().join("orders-0/00000000000000000000.log")).unwrap();
+    let now = SystemTime::now();
+    segment.set_modified(now + Duration::from_hours(48)).unwrap();
+    assert_eq!(open_first(&open_dir(&disk, path.path())).unwrap().log_end_offset(), 2);
+    assert!(segment.metadata().unwrap().modified().unwrap() > now + Duration::from_hours(47));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use storage::{Disk, DiskFile};
 
 use crate::cpu::{Address, real_syscall};
 use crate::descriptors::Object;
-use crate::kernel::{Kernel, MILLISECOND, Time};
+use crate::kernel::{Kernel, MILLISECOND, SECOND, Time};
 use crate::syscalls::{Call, Outcome, Stop};
 use crate::volume::Status;
 
@@ -230,6 +230,12 @@ impl Kernel {
         file.set_len(length)?;
         self.volumes[volume].deallocate(inode, length);
         self.touch(volume, inode);
+        Ok(0)
+    }
+
+    pub(crate) fn set_modified(&mut self, fd: c_int, [seconds, nanoseconds]: [i64; 2]) -> Outcome {
+        let OpenFile { volume, inode, .. } = *self.file(fd)?;
+        self.volumes[volume].inodes.entry(inode).or_default().modified_ns = seconds * SECOND as i64 + nanoseconds;
         Ok(0)
     }
 

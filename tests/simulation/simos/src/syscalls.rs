@@ -203,9 +203,9 @@ impl Kernel {
             // One process at a time uses a volume, and the page cache shows only in `read_cached`.
             SYS_flock | SYS_fadvise64 | SYS_sync_file_range => Ok(0),
             SYS_cachestat | SYS_copy_file_range => Err(Stop::Error(ENOSYS)),
-            // Volumes have no hard links, and no way to set a file's time.
+            // Volumes have no hard links.
             SYS_linkat => Err(Stop::Error(EPERM)),
-            SYS_utimensat => Ok(0),
+            SYS_utimensat => self.set_modified(fd, call.address(2).read::<[[i64; 2]; 2]>()[1]),
             _ => return None,
         })
     }
