@@ -280,8 +280,7 @@ impl Kernel {
         self.current = to;
         let (old, new) = (self.threads[from].process, self.threads[to].process);
         if old != new {
-            self.processes[old].statics.save();
-            self.processes[new].statics.restore();
+            self.processes[old].statics = std::mem::take(&mut self.processes[new].statics).install();
         }
         let threads = self.threads.as_mut_ptr();
         let context = |thread| threads.wrapping_add(thread).wrapping_byte_add(std::mem::offset_of!(Thread, context));

@@ -96,21 +96,27 @@ impl Statics {
     }
 
     pub(super) fn current() -> Statics {
-        let mut statics = Statics::default();
-        statics.save();
-        statics
-    }
-
-    pub(crate) fn save(&mut self) {
         let (start, length) = Statics::live();
-        self.0.resize(length, 0);
+        let mut bytes = vec![0; length];
         // SAFETY: the range is mapped, and no other thread runs.
-        unsafe { start.copy_to_nonoverlapping(self.0.as_mut_ptr(), length) };
+        unsafe { start.copy_to_nonoverlapping(bytes.as_mut_ptr(), length) };
+        Statics(bytes)
     }
 
-    pub(crate) fn restore(&self) {
+    /// Makes this copy the live one, and returns the one that was live.
+    pub(crate) fn install(mut self) -> Statics {
+        const LINE_BYTES: usize = 64;
         let (start, length) = Statics::live();
-        // SAFETY: as above. The threads that refer to the old values do not run until those are restored.
-        unsafe { start.copy_from_nonoverlapping(self.0[..length].as_ptr(), length) };
+        // SAFETY: as above. The threads that refer to the old values do not run until those are installed again.
+        let (live_lines, live_rest) = unsafe { std::slice::from_raw_parts_mut(start, length) }.as_chunks_mut();
+        let (lines, rest) = self.0.as_chunks_mut::<LINE_BYTES>();
+        // Most cache lines are the same in every process, and reading them is cheaper than writing them.
+        for (live, line) in live_lines.iter_mut().zip(lines) {
+            if line.iter().zip(&*live).fold(0, |difference, (a, b)| difference | (a ^ b)) != 0 {
+                std::mem::swap(live, line);
+            }
+        }
+        live_rest.swap_with_slice(rest);
+        self
     }
 }

@@ -52,11 +52,9 @@ pub(crate) fn start(kernel: Kernel) {
     let kernel = Box::into_raw(Box::new(kernel));
     assert!(KERNEL.swap(kernel, Ordering::Relaxed).is_null(), "a process can run only one simulation");
     // A new process has the pristine statics, except that it knows the kernel.
-    let own = Statics::current();
-    PRISTINE.get().cloned().expect("the loader runs constructors").restore();
+    let own = PRISTINE.get().cloned().expect("the loader runs constructors").install();
     KERNEL.store(kernel, Ordering::SeqCst);
-    let initial = Statics::current();
-    own.restore();
+    let initial = own.install();
     let mut action: libc::sigaction = zeroed();
     action.sa_sigaction = on_trap as *const () as usize;
     // A thread may be switched out inside the handler, so the signal must stay unblocked.

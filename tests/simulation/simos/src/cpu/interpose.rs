@@ -49,11 +49,17 @@ interpose! {
     fdatasync(fd) = SYS_fdatasync;
     ftruncate64(fd, length) = SYS_ftruncate;
     rename(from, to) = SYS_rename;
+    unlink(path) = SYS_unlink;
+    unlinkat(fd, path, flags) = SYS_unlinkat;
+    fstatat64(fd, path, status, flags) = SYS_newfstatat;
     statx(fd, path, flags, mask, status) = SYS_statx;
     epoll_ctl(epoll, operation, fd, event) = SYS_epoll_ctl;
     socket(domain, kind, protocol) = SYS_socket;
     connect(fd, address, length) = SYS_connect;
     accept4(fd, address, length, flags) = SYS_accept4;
+    shutdown(fd, directions) = SYS_shutdown;
+    getsockname(fd, address, length) = SYS_getsockname;
+    getpeername(fd, address, length) = SYS_getpeername;
     getsockopt(fd, level, name, value, length) = SYS_getsockopt;
     setsockopt(fd, level, name, value, length) = SYS_setsockopt;
 }
