@@ -114,11 +114,22 @@ impl Manifest {
         self.0.iter().map(|entry| entry.base_offset).find(|base| bases.binary_search(base).is_err())
     }
 
-    /// Fails with [`StorageError::Corrupt`] if a listed segment is not among the sorted `bases`.
-    pub(crate) fn check_present(&self, dir: &Path, bases: &[i64]) -> Result<(), StorageError> {
-        let Some(base) = self.first_missing(bases) else { return Ok(()) };
-        let (path, reason) = (dir.join(file_name(base, ".log")), "the segment is missing".to_owned());
-        Err(StorageError::Corrupt { path, position: 0, reason })
+    /// The first of the sorted `bases` that lies within a listed, closed segment, where it would hide that one's records.
+    fn first_stale(&self, bases: &[i64]) -> Option<i64> {
+        // While compaction merges segments, only the first is listed, and without a size.
+        let is_closed = |base: i64| self.entry(base).is_some_and(|entry| entry.size_bytes > 0);
+        let is_stale = |pair: &&[i64]| is_closed(pair[0]) && self.reaches(pair[1]) && self.entry(pair[1]).is_none();
+        bases.windows(2).find(is_stale).map(|pair| pair[1])
+    }
+
+    /// Fails with [`StorageError::Corrupt`] if the sorted `bases` lack a listed segment, or have a stale one.
+    pub(crate) fn check_bases(&self, dir: &Path, bases: &[i64]) -> Result<(), StorageError> {
+        let (base, reason) = match (self.first_missing(bases), self.first_stale(bases)) {
+            (Some(base), _) => (base, "the segment is missing"),
+            (_, Some(base)) => (base, "compaction has merged this segment into an earlier one; move it away"),
+            (None, None) => return Ok(()),
+        };
+        Err(StorageError::Corrupt { path: dir.join(file_name(base, ".log")), position: 0, reason: reason.to_owned() })
     }
 
     /// Fails with [`StorageError::Corrupt`] if the segment is shorter than listed, or has grown since the log rolled. A copy

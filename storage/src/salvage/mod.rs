@@ -227,7 +227,7 @@ pub fn check_segments(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
             reason: "it has no segment manifest".to_owned(),
         });
     }
-    manifest.check_present(dir, &bases)?;
+    manifest.check_bases(dir, &bases)?;
     bases.into_iter().try_for_each(|base| {
         let path = dir.join(file_name(base, ".log"));
         let size_bytes =

@@ -175,6 +175,26 @@ fn a_segment_from_before_a_compaction_is_not_taken_for_its_result() {
 }
 
 #[test]
+fn a_merged_segment_that_is_put_back_does_not_hide_the_records_of_its_replacement() {
+    let fixture = Fixture::new(10, true);
+    let (second, first_batch_bytes) = fixture.locate(BATCHES_PER_SEGMENT + 1);
+    let early_copy = fs::read(&second).unwrap()[..first_batch_bytes as usize].to_vec();
+    fixture.log.set_config(LogConfig { segment_bytes: 1 << 20, ..LogConfig::clone(&fixture.log.config()) });
+    fixture.log.set_high_watermark(fixture.log.log_end_offset());
+    fixture.log.compact(1_000, 1 << 16, &NoThrottle).unwrap().unwrap();
+    let compacted = read_all(&fixture.log, 0);
+    let Fixture { dir, log, path, .. } = fixture.restart(|_| ());
+    drop((log, dir));
+
+    let open = || open_dir(&FaultyDisk::default(), path.path()).open_log(&partition(0), topic_id(1), config());
+    fs::write(&second, early_copy).unwrap();
+    let opened = open();
+    assert!(matches!(&opened, Err(StorageError::Corrupt { path, .. }) if *path == second), "{opened:?}");
+    fs::remove_file(&second).unwrap();
+    assert_eq!(read_all(&open().unwrap(), 0), compacted);
+}
+
+#[test]
 fn a_last_batch_that_moved_while_the_log_was_closed_is_damage() {
     for compact in [false, true] {
         let fixture = Fixture::new(10, compact);

@@ -159,7 +159,7 @@ pub(crate) fn open(
     let last_snapshot = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).max();
     let bases = segment_bases(disk, dir, names)?;
     let manifest = &Manifest::read(disk, dir)?;
-    manifest.check_present(dir, &bases)?;
+    manifest.check_bases(dir, &bases)?;
     let stored_epochs = LeaderEpochs::open(disk, dir)?;
     let (Some(first), Some(active)) = (bases.first().copied(), bases.last()) else {
         checkpointed.check_empty(dir, stored_epochs.as_ref())?;
