@@ -15,7 +15,7 @@ use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::topics::{self, record_of_size};
 
 use crate::direct_requests::{eventually, metric};
-use crate::test_cluster::TestCluster;
+use crate::test_cluster::{TestCluster, create_assigned_topic};
 
 const NO_SCRUB_PASSES: &str = "ottla.log.scrub.bytes.per.second=0";
 const FREQUENT_PASSES: &str = "ottla.log.scrub.interval.ms=200";
@@ -121,6 +121,39 @@ async fn a_wrong_base_offset_or_leader_epoch_stays_on_the_leader_and_is_repaired
         until_all_have(&nodes, topic, &bytes).await;
     }
     assert_eq!(corruptions(&nodes), [cases.len() as f64, 0.0, 0.0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_replica_replaces_a_leader_whose_uncommitted_records_are_damaged() {
+    let mut nodes = TestCluster::start(3, &[NO_SCRUB_PASSES, NO_TAIL_CACHE, SMALL_SEGMENTS, "min.insync.replicas=2"]);
+    // The topic and the damaged batch. A segment holds three.
+    let cases = [("closed-segment", 1), ("active-segment", 3), ("last-batch", 4)];
+    for (topic, _) in cases {
+        create_assigned_topic(&nodes.client().await, topic, &[&[1, 2]]).await;
+        nodes.until_partitions(1, topic, |seen| seen[0].leader == 1 && seen[0].isr.len() == 2).await;
+        let mut producer = Producer::new(&nodes.client().await, Acks::All, Codec::None);
+        producer.send(topic, 0, &[topics::current_record_of_size(300_000)]).await.unwrap();
+    }
+    nodes.stop(2);
+    let (dirs, mut intact) = (nodes.data_dirs(), Vec::new());
+    for (topic, number) in cases {
+        nodes.until_partitions(1, topic, |seen| seen[0].isr == [1]).await;
+        let mut producer = Producer::new(&nodes.client().await, Acks::Leader, Codec::None);
+        for _ in 0..4 {
+            producer.send(topic, 0, &[topics::current_record_of_size(300_000)]).await.unwrap();
+        }
+        let bytes = log_bytes(&dirs[&1], topic);
+        intact.push((topic, bytes[..bytes.len() / 5 * number].to_vec()));
+    }
+    // A follower must reach the start of the leader's epoch to join the ISR, and the restart moves that beyond the damage.
+    nodes.stop(1);
+    cases.into_iter().for_each(|(topic, number)| flip_in_batch(&dirs[&1], topic, number, 1_000, 1));
+    nodes.restart_all();
+    for (topic, bytes) in intact {
+        let have_them = async || [1, 2].iter().all(|id| log_bytes(&dirs[id], topic) == bytes);
+        eventually(&format!("both replicas of {topic} end before the damage"), have_them).await;
+        nodes.until_partitions(1, topic, |seen| seen[0].isr.len() == 2).await;
+    }
 }
 
 /// An earlier release copied a moved batch in place of the next one, which left a gap and no overlap.

@@ -31,6 +31,7 @@ pub(super) struct LogReporter {
 /// Problems found in this broker's replicas.
 struct ReplicaProblems {
     offline: BTreeMap<PartitionKey, RepairStage>,
+    corrupt: Vec<PartitionKey>,
     bad_tails: BTreeMap<PartitionKey, BadTail>,
 }
 
@@ -113,7 +114,8 @@ impl LogReporter {
         .await;
 
         let bad_tails = find_bad_tails(cluster, Arc::clone(&image)).await;
-        let problems = ReplicaProblems { offline: cluster.partitions().offline_replicas(), bad_tails };
+        let (offline, corrupt) = (cluster.partitions().offline_replicas(), cluster.partitions().corrupt_replicas());
+        let problems = ReplicaProblems { offline, corrupt, bad_tails };
         let (mut reports, mut logged, mut any_leaderless) = (Vec::new(), BTreeMap::new(), false);
         for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let key = (topic.id, index);
@@ -166,7 +168,8 @@ impl LogReporter {
                 };
                 let log = partition.log_summary(state.leader_epoch, implausible_from)?;
                 // No follower could reach the end of this log, so none could ever take over from it.
-                let defers = implausible_from.is_some() && has_other_electable(state, cluster.node_id());
+                let defers = implausible_from.is_some() && has_other_electable(state, cluster.node_id())
+                    || problems.corrupt.contains(&key) && has_trusted_successor(cluster, state);
                 (log, defers || is_unreadable || partition.is_offline() || !partition.meets_durability())
             }
             // The log is not open. If this is the partition's only replica, report an empty log, because a sole replica
@@ -184,8 +187,17 @@ impl LogReporter {
 
 /// Whether another replica should have all committed records, and has reported no damage.
 fn has_other_electable(state: &PartitionState, node_id: i32) -> bool {
-    let is_intact = |id| state.log_election.report_of(id).is_none_or(|report| !report.is_damaged);
-    state.electable_replicas().any(|id| id != node_id && is_intact(id))
+    state.electable_replicas().any(|id| id != node_id && is_intact(state, id))
+}
+
+/// Whether the election succeeds at once without this broker's replica, which has reported a loss.
+fn has_trusted_successor(cluster: &Cluster, state: &PartitionState) -> bool {
+    let can_lead = |id: &i32| state.is_trusted(*id) && is_intact(state, *id) && cluster.image().is_active(*id);
+    !state.is_trusted(cluster.node_id()) && state.replicas.iter().any(can_lead)
+}
+
+fn is_intact(state: &PartitionState, broker_id: i32) -> bool {
+    state.log_election.report_of(broker_id).is_none_or(|report| !report.is_damaged)
 }
 
 fn log_reason(partition: &str, reason: &LeaderlessReason) {

@@ -77,7 +77,8 @@ async fn take_corrupt_replicas_offline(cluster: &Arc<Cluster>) {
             continue;
         };
         let can_go_offline = match state.isr.contains(&node_id) {
-            true => may_leave_isr(&image, state, node_id) && leave_isr(cluster, key).await == Ok(1),
+            true if may_leave_isr(&image, state, node_id) => leave_isr(cluster, key).await == Ok(1),
+            true => blocks_trusted_replica(cluster, key, state),
             false => state.leader != NO_LEADER,
         };
         if can_go_offline {
@@ -93,6 +94,13 @@ fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
     let is_catching_up = |id: &i32| image.is_active(*id) && !state.isr.contains(id);
     image.has_fallback_replica(state, node_id)
         && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
+}
+
+/// Whether this leader's uncommitted, damaged records keep a restarted replica out of the ISR. Nothing would ever be committed
+/// again, unless the leader goes offline so that an election compares the logs.
+fn blocks_trusted_replica(cluster: &Cluster, key: PartitionKey, state: &PartitionState) -> bool {
+    let stuck = cluster.partitions().get_open(key.0, key.1).map(|partition| partition.followers_stuck_at_damage());
+    stuck.into_iter().flatten().any(|id| state.is_trusted(id) && cluster.image().is_active(id))
 }
 
 /// Removes this replica from the ISR. The controller rejects the request if no other replica is in sync, so one replica

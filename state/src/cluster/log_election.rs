@@ -85,7 +85,7 @@ impl PartitionState {
     /// Whether a replica can be assumed to have all committed records. It must be a candidate, meaning that it left the
     /// ISR or ELR and nothing has been committed since, and it must have no known data loss. The assumption is wrong
     /// only if the replica lost records without noticing.
-    fn is_trusted(&self, broker_id: i32) -> bool {
+    pub fn is_trusted(&self, broker_id: i32) -> bool {
         self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
     }
 

@@ -280,13 +280,16 @@ impl PartitionLeader {
         })
     }
 
-    /// Returns the in-sync followers that have all records below `offset`, each with its log end offset.
-    pub fn followers_reaching(&self, offset: i64) -> impl Iterator<Item = (i32, i64)> {
-        let in_sync =
-            move |follower: &&FollowerProgress| self.assignment.isr.contains(&follower.replica.incarnation.broker_id);
+    /// Returns the followers that have fetched, each with its log end offset.
+    pub fn follower_ends(&self) -> impl Iterator<Item = (i32, i64)> {
         let end_of =
             |follower: &FollowerProgress| Some((follower.replica.incarnation.broker_id, follower.last_fetch?.offset));
-        self.followers.iter().filter(in_sync).filter_map(end_of).filter(move |(_, end)| *end >= offset)
+        self.followers.iter().filter_map(end_of)
+    }
+
+    /// Returns the in-sync followers that have all records below `offset`, each with its log end offset.
+    pub fn followers_reaching(&self, offset: i64) -> impl Iterator<Item = (i32, i64)> {
+        self.follower_ends().filter(move |(id, end)| *end >= offset && self.assignment.isr.contains(id))
     }
 
     /// Checks that the ISR is large enough for an acks=all write.

@@ -341,6 +341,15 @@ impl Partition {
         }
     }
 
+    /// On the leader, the followers that have all committed records, but cannot fetch the next because they are damaged.
+    pub(crate) fn followers_stuck_at_damage(&self) -> Vec<i32> {
+        let damage = self.log().damage();
+        let Role::Leader(leader_state) = &*lock(&self.role) else { return Vec::new() };
+        let leader = &leader_state.leader;
+        let is_stuck = |end: i64| end >= leader.high_watermark() && damage.iter().any(|it| it.offsets.contains(&end));
+        leader.follower_ends().filter(|(_, end)| is_stuck(*end)).map(|(id, _)| id).collect()
+    }
+
     /// Reports this partition's changes to `feed` until the follower's fetch session ends.
     pub(crate) fn subscribe_feed(&self, feed: &Weak<ChangeFeed>) {
         self.feeds.register(feed);
