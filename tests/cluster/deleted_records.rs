@@ -94,6 +94,25 @@ async fn elected_replica_repeats_each_deletion_that_it_missed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn successor_of_a_leader_that_lost_its_checkpoint_repeats_the_deletion() {
+    let (mut nodes, earlier_end) = start_with_records().await;
+    nodes.node(1).stop();
+    until_state(&mut nodes, 2, |leader, isr| leader == 2 && isr.len() == 2).await;
+    let (start, end) = (earlier_end + 1, produce(&nodes, TOPIC, 3, RECORD_BYTES).await);
+    nodes.wait_until("the records are deleted", async |nodes| delete_below(nodes, 2, start, 4_000).await).await;
+    nodes.kill_all();
+    fs::write(nodes.node(2).data_dir.join("log-start-offset-checkpoint"), "damaged").unwrap();
+    [1, 2].into_iter().for_each(|id| nodes.node(id).start());
+    until_state(&mut nodes, 1, |_, isr| isr.contains(&1)).await;
+    one_partition::run(&mut nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
+    until_state(&mut nodes, 1, |leader, _| leader == 1).await;
+    nodes.node(3).start();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 3).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, start..end);
+    assert!(nodes.nodes[&2].log().contains("ignoring a malformed checkpoint file"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletion_is_not_acknowledged_while_an_eligible_replica_is_down() {
     let (mut nodes, _) = start_with_records().await;
     one_partition::run(

@@ -67,7 +67,12 @@ struct OffsetFile {
 
 impl OffsetFile {
     fn open(disk: &dyn Disk, path: PathBuf) -> Result<OffsetFile, StorageError> {
-        let rows = read_rows(disk, &path)?.unwrap_or_default();
+        let rows = read_rows(disk, &path)?.unwrap_or_else(|| {
+            if disk.open(&path, false).and_then(|file| file.len()).is_ok_and(|length| length > 0) {
+                warn!(file = %path.display(), "ignoring a malformed checkpoint file; rebuilding it from the logs");
+            }
+            Vec::new()
+        });
         let had_checksum = rows.last().is_some_and(|last| last.starts_with(CHECKSUM_PREFIX));
         Ok(OffsetFile { offsets: parse_offsets(&path, &rows), path, unsaved: false, had_checksum })
     }

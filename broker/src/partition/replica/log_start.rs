@@ -2,9 +2,9 @@
 //!
 //! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset, and
 //! no other joins the ISR without it. A replica that was out of sync can still win an election against one of those, if
-//! their logs end at the same offset. It then adopts the log start offset from that replica. A replica that was in sync but
-//! has lost its checkpoint adopts an offset only if two others have it, or one and its own leader epochs, so that what one trimmed
-//! on its own does not spread.
+//! their logs end at the same offset, or take over from one that has lost its checkpoint. It then adopts the log start offset from
+//! the first of them that has it. A replica that was in sync but has lost its checkpoint adopts an offset only if two others have
+//! it, or one and its own leader epochs, so that what one trimmed on its own does not spread.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -26,7 +26,7 @@ pub(in crate::partition) struct LogStartState {
     missed: Mutex<Option<MissedDeletions>>,
 }
 
-/// What a replica that is elected after a time without a leader needs to find a deletion that it missed.
+/// What a replica that leads after a time without a leader needs to find a deletion that it missed.
 struct MissedDeletions {
     /// The brokers whose replicas have seen every acknowledged deletion, and have not fetched from this one yet.
     informed: Vec<i32>,
@@ -34,8 +34,8 @@ struct MissedDeletions {
     witnesses_needed: usize,
     /// Those offsets, the highest first. A replica that has lost its checkpoint reports less than a later one may.
     reported: Vec<i64>,
-    /// The log end offset at that time. Later offsets belong to records that no earlier leader can have deleted.
-    end_offset: i64,
+    /// The leader epoch of that time. No earlier leader can have deleted the records of later epochs.
+    leader_epoch: i32,
 }
 
 /// Saves the log start offsets that the responses advanced, with one write for each directory. Blocks on the disk.
@@ -81,10 +81,14 @@ impl Partition {
         let informed: Vec<i32> = state.electable_replicas().collect();
         let is_electable = informed.contains(&self.shared.replication_queues.node_id);
         self.log_start.is_electable.store(is_electable, Ordering::Release);
-        let witnesses_needed = if is_electable { 2 } else { 1 };
-        let missed =
-            MissedDeletions { informed, witnesses_needed, reported: Vec::new(), end_offset: self.log_end_offset() };
-        *lock(&self.log_start.missed) = Some(missed).filter(|_| state.leader == NO_LEADER);
+        let mut missed = lock(&self.log_start.missed);
+        if state.leader == NO_LEADER {
+            let (witnesses_needed, leader_epoch) = (if is_electable { 2 } else { 1 }, state.leader_epoch);
+            *missed = Some(MissedDeletions { informed, witnesses_needed, reported: Vec::new(), leader_epoch });
+        } else if let Some(missed) = &mut *missed {
+            // The leader has heard from these. The others may return only when this replica leads.
+            missed.informed.retain(|id| !state.isr.contains(id));
+        }
     }
 
     /// On the leader, repeats a deletion that it missed and that `follower` has seen. The follower's log must match this one.
@@ -93,8 +97,9 @@ impl Partition {
         let confirm = |missed: &mut MissedDeletions| {
             // Only a follower's first fetch tells what it knew before the election.
             let is_first = missed.informed.extract_if(.., |id| *id == follower).count() > 0;
+            let is_possible = || (own_start + 1..=self.end_of_epoch(missed.leader_epoch).end).contains(&log_start);
             // The local log of a tiered partition starts wherever its replica has evicted.
-            if !is_first || !(own_start + 1..=missed.end_offset).contains(&log_start) || self.is_tiering_enabled() {
+            if !is_first || !is_possible() || self.is_tiering_enabled() {
                 return None;
             }
             missed.reported.insert(missed.reported.partition_point(|other| *other > log_start), log_start);
