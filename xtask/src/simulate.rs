@@ -26,7 +26,7 @@ const UNOPTIMIZED_PACKAGES: [&str; 11] = [
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut cargo = match args {
         [quorum, rest @ ..] if quorum == "quorum" => quorum_command(rest)?,
-        [long, rest @ ..] if long == "long" => cluster_command(["--profile", "long"], rest),
+        [long, rest @ ..] if long == "long" => cluster_command(["--profile=long", "--features=fewer-traps"], rest),
         // One seed uses the tests' build, which is quick to change and repeats their failures.
         _ if args.iter().any(|flag| flag == "--seed") => cluster_command(["--features", "same-build-as-tests"], args),
         _ => cluster_command(["--profile", "fast"], args),

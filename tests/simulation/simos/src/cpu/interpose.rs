@@ -12,7 +12,7 @@ use super::memory::zeroed;
 use crate::syscalls::Call;
 
 /// Makes a system call with the C library's convention for errors.
-fn call(number: c_long, arguments: [usize; 6]) -> isize {
+pub(super) fn call(number: c_long, arguments: [usize; 6]) -> isize {
     let result = if is_trapping() { simulate(Call::new(number, arguments)) } else { real_syscall(number, arguments) };
     if (-4095..0).contains(&result) {
         // SAFETY: the C library returns the address of this thread's `errno`.
@@ -42,9 +42,11 @@ interpose! {
     writev(fd, buffers, count) = SYS_writev;
     recv(fd, buffer, length, flags) = SYS_recvfrom;
     send(fd, buffer, length, flags) = SYS_sendto;
+    sendmsg(fd, message, flags) = SYS_sendmsg;
     pread64(fd, buffer, length, position) = SYS_pread64;
     pwrite64(fd, buffer, length, position) = SYS_pwrite64;
     close(fd) = SYS_close;
+    fcntl(fd, command, argument) = SYS_fcntl;
     fsync(fd) = SYS_fsync;
     fdatasync(fd) = SYS_fdatasync;
     ftruncate64(fd, length) = SYS_ftruncate;

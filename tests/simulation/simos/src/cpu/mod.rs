@@ -3,6 +3,7 @@
 #![allow(unsafe_code, reason = "this module switches stacks and reads the memory that system calls point to")]
 
 mod context;
+mod directories;
 mod entry;
 mod interpose;
 mod memory;
