@@ -237,7 +237,7 @@ fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Re
             position = position.max(starts.last().copied().filter(|_| has_journal).unwrap_or(0));
             // An earlier cut may have left part of a batch, which is the evidence of that cut.
             let whole_bytes: usize = batches(&bytes).map_while(Result::ok).map(|batch| batch.size_bytes()).sum();
-            let is_boundary = starts.contains(&position) || !starts.is_empty() && position == whole_bytes as u64;
+            let is_boundary = starts.contains(&position) || kind_of(path) == ".log" && position == whole_bytes as u64;
             file.set_len(position + u64::from(is_boundary)).map(|()| String::new())?
         }
         Damage::ZeroedBlocks => {
