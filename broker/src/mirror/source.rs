@@ -11,7 +11,7 @@ use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, Metada
 use protocol::{ErrorCode, Uuid};
 use security::ClientSecurity;
 use state::cluster::Mirror;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::client_settings;
 use crate::cluster::Cluster;
@@ -25,6 +25,8 @@ pub(super) const CONSUMER_ID: i32 = -1;
 pub(super) const DEBUGGING_ID: i32 = -2;
 const REPLACED: &str = "the source was replaced";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Outdated DNS can lead a connection to another broker of the source, which lists the wrong groups without an error.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
 
 /// A cluster to read from. An error is a message for the operator.
 pub(super) struct Source {
@@ -36,7 +38,8 @@ pub(super) struct Source {
     response_max_bytes: usize,
     /// Where to ask for metadata, in order.
     addresses: Mutex<Vec<String>>,
-    connections: Mutex<Vec<Arc<Connection>>>,
+    /// The shared connections, each with the time at which it was opened.
+    connections: Mutex<Vec<(Arc<Connection>, Instant)>>,
 }
 
 /// The source's brokers and topics.
@@ -113,12 +116,12 @@ impl Source {
 
     /// Returns the connection for short requests to a broker.
     pub(super) async fn shared(&self, address: &str) -> Result<Arc<Connection>, String> {
-        lock(&self.connections).retain(|connection| connection.is_open());
-        if let Some(open) = lock(&self.connections).iter().find(|connection| connection.address() == address) {
+        lock(&self.connections).retain(|(open, since)| open.is_open() && since.elapsed() < CONNECTION_AGE_MAX);
+        if let Some((open, _)) = lock(&self.connections).iter().find(|(open, _)| open.address() == address) {
             return Ok(Arc::clone(open));
         }
         let connection = Arc::new(Box::pin(self.connect(address)).await?);
-        lock(&self.connections).push(Arc::clone(&connection));
+        lock(&self.connections).push((Arc::clone(&connection), Instant::now()));
         Ok(connection)
     }
 
@@ -126,7 +129,7 @@ impl Source {
         let connection = self.shared(address).await?;
         let response = within_timeout(address, Box::pin(connection.send(request))).await;
         response.map_err(|problem| {
-            lock(&self.connections).retain(|other| !Arc::ptr_eq(other, &connection));
+            lock(&self.connections).retain(|(other, _)| !Arc::ptr_eq(other, &connection));
             match connection.has_exceeded_limit() {
                 true => format!("a response of {address} is too large for this broker; raise ottla.memory.limit"),
                 false => problem,
@@ -296,5 +299,36 @@ impl SourceView {
             message: "the partition has no leader at the source".to_owned(),
             is_lasting: false,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{ConfigInput, ConfigSource};
+
+    #[tokio::test]
+    async fn shared_connection_is_replaced_so_that_its_name_is_resolved_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let log_dirs = format!("log.dirs={}", dir.path().display());
+        let set = ["listeners=PLAINTEXT://127.0.0.1:0", "ottla.http.listener=none", &log_dirs].map(str::to_owned);
+        let (config, _) = ConfigSource::load(&ConfigInput { set: set.into(), ..Default::default() }).unwrap();
+        let broker = crate::start::start(config).await.unwrap();
+        let address = broker.addresses()[0].to_string();
+        let source = Source {
+            bootstrap: address.clone(),
+            cluster_id: String::new(),
+            client_id: "test".to_owned(),
+            security: ClientSecurity::plaintext(),
+            response_max_bytes: 1 << 20,
+            addresses: Mutex::default(),
+            connections: Mutex::default(),
+        };
+        let first = source.shared(&address).await.unwrap();
+        assert!(Arc::ptr_eq(&first, &source.shared(&address).await.unwrap()));
+        tokio::time::pause();
+        tokio::time::advance(CONNECTION_AGE_MAX).await;
+        tokio::time::resume();
+        assert!(first.is_open() && !Arc::ptr_eq(&first, &source.shared(&address).await.unwrap()));
     }
 }
