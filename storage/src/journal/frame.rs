@@ -21,6 +21,8 @@ pub(super) const FRAME_MAX_BYTES: usize = 512 << 10;
 const HEADER_BYTES: usize = 32;
 const CHECKSUM_BYTES: usize = 4;
 const ENTRY_HEADER_BYTES: usize = 41;
+/// Other bytes come this close to a random salt once in three billion times.
+const WRONG_SALT_BITS_MAX: u32 = 8;
 
 /// The partition, segment and file position to which replay writes an entry's batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,10 +136,21 @@ pub(super) struct Frame<'a> {
 
 /// Returns the frame's length without padding, if `block` is the first block of the frame `id`.
 pub(super) fn frame_length(block: &[u8], id: FrameId) -> Option<usize> {
-    let mut header = block.get(CHECKSUM_BYTES..HEADER_BYTES)?;
-    let length = header.get_u32() as usize;
-    let found = FrameId { salt: header.get_u64(), position: header.get_u64() };
+    let (length, found) = length_and_id(block)?;
     (found == id && (HEADER_BYTES..=FRAME_MAX_BYTES).contains(&length)).then_some(length)
+}
+
+/// Whether `block` may be the first of the frame `id`, in a ring of `capacity` bytes, even if its header is damaged.
+pub(super) fn resembles(block: &[u8], id: FrameId, capacity: u64) -> bool {
+    length_and_id(block).is_some_and(|(_, found)| {
+        let is_earlier_lap = found.position < id.position && (id.position - found.position).is_multiple_of(capacity);
+        (found.salt ^ id.salt).count_ones() <= WRONG_SALT_BITS_MAX && !is_earlier_lap
+    })
+}
+
+fn length_and_id(block: &[u8]) -> Option<(usize, FrameId)> {
+    let mut header = block.get(CHECKSUM_BYTES..HEADER_BYTES)?;
+    Some((header.get_u32() as usize, FrameId { salt: header.get_u64(), position: header.get_u64() }))
 }
 
 /// Parses a frame of the length that [`frame_length`] returned.
@@ -205,6 +218,14 @@ mod tests {
             damaged[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(read(&damaged, ID), None, "bit {bit}");
         }
+    }
+
+    #[test]
+    fn frame_of_an_earlier_lap_or_journal_does_not_resemble_the_next() {
+        let (frame, capacity) = (sample(), 3 * BLOCK_BYTES as u64);
+        assert!(resembles(&frame, ID, capacity));
+        assert!(!resembles(&frame, FrameId { position: ID.position + 2 * capacity, ..ID }, capacity));
+        assert!(!resembles(&frame, FrameId { salt: 0x5555_5555_5555_5555, ..ID }, capacity));
     }
 
     #[test]

@@ -171,7 +171,8 @@ fn read_entries(
     };
     let read_sector = |position| journal.read_sector(position).map_err(StorageError::io("read", path));
     let sector = read_sector(position)?;
-    let length = frame::frame_length(&sector, FrameId { salt: journal.header.salt, position });
+    let id = FrameId { salt: journal.header.salt, position };
+    let length = frame::frame_length(&sector, id);
     let (starts_frame, after) =
         (length.is_some(), position + length.map_or(0, |length| length.next_multiple_of(BLOCK_BYTES)) as u64);
     // Zeros in a frame may be its records, but no interrupted write leaves any after it.
@@ -180,7 +181,7 @@ fn read_entries(
         !end.is_plausible(position, &sector, starts_frame) || !end.is_plausible(after, &sector_after, false)
     });
     let damage = is_destroyed.then(|| "flushed frames were overwritten".to_owned());
-    Ok(ReadOutcome { damage, is_torn: starts_frame || position < valid_end })
+    Ok(ReadOutcome { damage, is_torn: frame::resembles(&sector, id, journal.header.capacity) || position < valid_end })
 }
 
 /// Reads the frame `id` into `buffer`. Returns false if no such frame starts at its position.

@@ -245,11 +245,14 @@ fn records_of_zeros_from_an_earlier_lap_are_no_damage() {
 #[test]
 fn invalid_last_frame_makes_every_log_suspect() {
     assert!(!open_sim(&crashed_disk(true)).was_truncated(&partition(0)));
-    let disk = crashed_disk(true);
-    flip_bit(&disk, (1 + COMMITS as u64) * BLOCK_BYTES + 100);
-    let dir = open_sim(&disk);
-    assert_eq!(open_first(&dir).unwrap().log_end_offset(), COMMITS);
-    assert!(dir.was_truncated(&partition(0)) && dir.was_truncated(&partition(1)));
+    // The frame's header, and the start of its entry.
+    for byte in 0..=100 {
+        let disk = crashed_disk(true);
+        flip_bit(&disk, (1 + COMMITS as u64) * BLOCK_BYTES + byte);
+        let dir = open_sim(&disk);
+        assert_eq!(open_first(&dir).unwrap().log_end_offset(), COMMITS, "byte {byte}");
+        assert!(dir.was_truncated(&partition(0)) && dir.was_truncated(&partition(1)), "byte {byte}");
+    }
 }
 
 #[test]
