@@ -33,6 +33,9 @@ impl PartitionLog {
         if self.ran_out_of_space.load(Ordering::Acquire) {
             return Err(StorageError::io("change the segments in", &self.dir)(ErrorKind::StorageFull.into()));
         }
+        if self.segments().is_empty() && !lock(&self.writer).has_dir {
+            return Ok(());
+        }
         // Rolling, retention and compaction rename files under the writer lock, so a check without the lock can fail
         // spuriously. Repeat a failed check under the lock.
         self.compare_files().or_else(|_| {
@@ -88,7 +91,6 @@ impl PartitionLog {
 
     fn compare_files(&self) -> Result<(), StorageError> {
         let (disk, segments) = (&*self.shared.disk, self.segments());
-        let Some(active) = segments.last() else { return Ok(()) };
         let damaged = |path: &Path, position, reason: &str| {
             Err(StorageError::Corrupt { path: path.to_owned(), position, reason: reason.to_owned() })
         };
@@ -101,6 +103,7 @@ impl PartitionLog {
         if let Some(missing) = segments.iter().find(|segment| bases.binary_search(&segment.base_offset()).is_err()) {
             return damaged(missing.path(), 0, "the segment was removed");
         }
+        let Some(active) = segments.last() else { return Ok(()) };
         let expected_bytes = active.size();
         let length = disk.open(active.path(), false).and_then(|file| file.len());
         match length.map_err(StorageError::io("read", active.path()))? {

@@ -82,6 +82,18 @@ fn any_removed_or_truncated_segment_is_detected_without_checkpoints() {
 }
 
 #[test]
+fn removed_directory_is_noticed_in_a_log_without_segments() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    log.check_files().unwrap();
+    append(&log, plain_batch(3, 0, b"creates the directory")).unwrap();
+    log.reset_to(10).unwrap();
+    log.check_files().unwrap();
+    fs::remove_dir_all(path.path().join("orders-0")).unwrap();
+    assert!(matches!(log.check_files(), Err(StorageError::Corrupt { .. })));
+}
+
+#[test]
 fn removed_directory_is_reported_missing_until_its_loss_is_accepted() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), config());
