@@ -122,6 +122,8 @@ pub(crate) struct Partition {
     leader_high_watermark: AtomicI64,
     /// The last leader epoch in which this replica has logged that the leader lacks its records.
     disputed_epoch: AtomicI32,
+    /// The last offset to which this replica has logged a full truncation, which it retries on a full disk.
+    logged_reset_offset: AtomicI64,
     /// The last leader epoch in which this process has seen the replica in the ISR.
     in_sync_epoch: AtomicI32,
     role: Mutex<Role>,
@@ -173,6 +175,7 @@ impl Partition {
             hidden_tail: flushing::hidden_tail::HiddenTail::default(),
             leader_high_watermark: AtomicI64::new(0),
             disputed_epoch: AtomicI32::new(-1),
+            logged_reset_offset: AtomicI64::new(-1),
             in_sync_epoch: AtomicI32::new(-1),
             role: Mutex::new(Role::Unassigned),
             tombstones: replica::tombstones::TombstoneGuard::new(&log),

@@ -173,6 +173,7 @@ impl Partition {
             }
             FollowerStep::ResetTo(offset) if offset >= log.start => {
                 match batches.is_empty() {
+                    _ if self.logged_reset_offset.swap(offset, Ordering::Relaxed) == offset => {}
                     true => {
                         info!(partition = %self, offset, end = log.end, "log truncated fully: it ends at or before the leader's log start offset")
                     }
