@@ -48,6 +48,18 @@ impl Image {
             .filter_map(|(id, _)| self.topic_by_id(*id))
     }
 
+    /// Whether a topic's restore still depends on its restore point: an unfenced broker is downloading, or a partition has no
+    /// second copy yet.
+    pub fn needs_restore_points(&self) -> bool {
+        let lacks_second_copy = |(id, restore): (&Uuid, &Arc<TopicRestore>)| {
+            self.topic_by_id(*id).iter().flat_map(|topic| &topic.partitions).any(|state| {
+                let copies = state.replicas.iter().filter(|id| !restore.pending_brokers.contains(id));
+                copies.count() < state.replicas.len().min(2)
+            })
+        };
+        self.restoring_topics().next().is_some() || self.topic_restores().any(lacks_second_copy)
+    }
+
     /// The partitions whose backup differs from that in `before`.
     pub fn changed_backups(&self, before: &Image) -> Vec<PartitionId> {
         let differences = before.partition_backups.differences(&self.partition_backups, Arc::ptr_eq);

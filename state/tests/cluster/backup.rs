@@ -2,6 +2,7 @@
 
 use state::cluster::{
     BackupChange, BackupCommit, BlockRef, ClusterBackup, ClusterRestore, PartitionBackup, PartitionId, PointTimes,
+    RestoredTopic, TopicSource,
 };
 
 use super::*;
@@ -92,4 +93,20 @@ fn a_later_restore_point_fences_an_earlier_one() {
     let complete = |number| BackupChange::CompletePoint { generation: "first".into(), number, times };
     let results = [begin(1), begin(1), begin(2), complete(1), complete(2)].map(|step| change(&mut image, step));
     assert_eq!(results, [true, false, true, false, true]);
+}
+
+#[test]
+fn restore_point_is_needed_until_a_restored_partition_has_two_copies() {
+    let mut image = cluster_with_brokers(1);
+    for broker_id in [1, 2] {
+        register(&mut image, RegisterBroker { fenced: true, ..registration(broker_id, 1, -1) }).unwrap();
+    }
+    let source = TopicSource { point_key: "point".into(), topic_id: uuid(1), leader_epoch: 0, tiered: BTreeMap::new() };
+    let restored = RestoredTopic { topic: topic("copy", 2, &[&[0, 1, 2]]), source };
+    assert!(change(&mut image, BackupChange::RestoreTopic(Box::new(restored))));
+    for broker_id in [0, 1] {
+        assert!(image.needs_restore_points(), "before broker {broker_id} has finished");
+        assert!(change(&mut image, BackupChange::ReplicasRestored { topic_id: uuid(2), broker_id }));
+    }
+    assert!(!image.needs_restore_points(), "the third broker may never return");
 }
