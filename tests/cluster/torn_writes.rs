@@ -52,3 +52,29 @@ async fn replica_whose_last_batch_has_a_wrong_offset_or_epoch_is_not_elected() {
         .await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_that_was_set_aside_keeps_a_shorter_one_from_being_elected() {
+    let mut nodes = one_partition::prepare(&[]);
+    one_partition::start(&mut nodes).await;
+    produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |_, isr| isr == [1, 2]).await;
+    let end = produce(&nodes, TOPIC, 10, RECORD_BYTES).await;
+    nodes.kill_all();
+
+    // Node 2 had just begun to fetch its replica again, and node 1 loses its last records.
+    let log_dir = |id: i32| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"));
+    let (own, set_aside) = (log_dir(2), log_dir(2).with_extension(format!("{:032x}-damaged", 1)));
+    fs::rename(&own, &set_aside).unwrap();
+    let segment = fs::File::options().write(true).open(segment_paths(&log_dir(1)).pop().unwrap()).unwrap();
+    segment.set_len(5 * RECORD_BYTES as u64).unwrap();
+    nodes.start_all();
+    until_logged(&mut nodes, 2, "the most complete log, on broker 2, is damaged").await;
+
+    nodes.node(2).stop();
+    fs::rename(set_aside, own).unwrap();
+    nodes.node(2).start();
+    nodes.wait_until_healthy().await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+}

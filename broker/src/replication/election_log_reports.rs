@@ -26,6 +26,8 @@ pub(super) struct LogReporter {
     active_since: Option<Instant>,
     /// The last logged reason for each partition that stays without a leader.
     logged: BTreeMap<PartitionKey, LeaderlessReason>,
+    /// Where the damaged log ends that a replica has set aside, for each partition that has no trusted replica.
+    copy_ends: BTreeMap<PartitionKey, i64>,
 }
 
 /// Problems found in this broker's replicas.
@@ -113,6 +115,7 @@ impl LogReporter {
         )
         .await;
 
+        self.update_copy_ends(cluster, &image).await;
         let bad_tails = find_bad_tails(cluster, Arc::clone(&image)).await;
         let (offline, corrupt) = (cluster.partitions().offline_replicas(), cluster.partitions().corrupt_replicas());
         let problems = ReplicaProblems { offline, corrupt, bad_tails };
@@ -136,6 +139,32 @@ impl LogReporter {
         self.logged = logged;
         send_reports(cluster, &reports).await;
         any_leaderless
+    }
+
+    async fn update_copy_ends(&mut self, cluster: &Cluster, image: &Image) {
+        let (node_id, known) = (cluster.node_id(), std::mem::take(&mut self.copy_ends));
+        for (topic, index, state) in leaderless_partitions(image, node_id) {
+            let is_being_repaired = state.log_election.loss_of(node_id) > Some(Loss::Unflushed);
+            let is_needed = is_being_repaired && !state.replicas.iter().any(|id| state.is_trusted(*id));
+            let Some(partition) = cluster.partitions().get_open(topic.id, index).filter(|_| is_needed) else {
+                continue;
+            };
+            let read = move |_: &Partitions| partition.log().damaged_copy_end_offset().ok();
+            let end_offset = match known.get(&(topic.id, index)) {
+                Some(end_offset) => Some(*end_offset),
+                None => cluster.partitions().run_disk_work(read).await.flatten(),
+            };
+            self.copy_ends.extend(end_offset.map(|end_offset| ((topic.id, index), end_offset)));
+        }
+    }
+
+    /// The end of the log that was set aside, if the election must weigh it in place of the log that ends at `end_offset`.
+    /// It may have the only copy of committed records.
+    fn longer_copy_end(&self, key: PartitionKey, state: &PartitionState, node_id: i32, end_offset: i64) -> Option<i64> {
+        // Even a forced election passes over a damaged log, so it must see this one if no other is as long.
+        let is_worse = |id| state.log_election.report_of(id).is_some_and(|it| it.is_damaged || it.log.end < end_offset);
+        let is_best = end_offset > 0 && state.replicas.iter().all(|id| *id == node_id || is_worse(*id));
+        self.copy_ends.get(&key).copied().filter(|copy_end| *copy_end > end_offset && !is_best)
     }
 
     /// Builds the report on one local replica. Returns `None` while the replica's state may still change.
@@ -170,7 +199,10 @@ impl LogReporter {
                 // No follower could reach the end of this log, so none could ever take over from it.
                 let defers = implausible_from.is_some() && has_other_electable(state, cluster.node_id())
                     || problems.corrupt.contains(&key) && has_trusted_successor(cluster, state);
-                (log, defers || is_unreadable || partition.is_offline() || !partition.meets_durability())
+                match self.longer_copy_end(key, state, cluster.node_id(), log.end) {
+                    Some(end) => (LogSummary { end, ..LogSummary::default() }, true),
+                    None => (log, defers || is_unreadable || partition.is_offline() || !partition.meets_durability()),
+                }
             }
             // The log is not open. If this is the partition's only replica, report an empty log, because a sole replica
             // without files is not opened until it leads. Otherwise send no report yet.

@@ -136,6 +136,22 @@ impl PartitionLog {
         Ok(Bytes::new())
     }
 
+    /// Returns the offset after the last intact batch of this log's newest damaged copy, or 0. Reads a whole segment.
+    pub fn damaged_copy_end_offset(&self) -> Result<i64, StorageError> {
+        let (disk, mut end_offset) = (&*self.shared.disk, 0);
+        if let Some(copy) = partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.last()
+            && partition_metadata::read(disk, copy)? == Some(self.topic_id)
+            && let Some(base) = segment_bases(disk, copy)?.pop()
+        {
+            end_offset = base;
+            visit_intact(disk, copy, base, |batch, _| {
+                end_offset = batch.next_offset();
+                ControlFlow::Continue(())
+            })?;
+        }
+        Ok(end_offset)
+    }
+
     fn batches_after_end(&self, copy: &Path) -> Result<Vec<u8>, StorageError> {
         let (disk, end, last_epoch) = (&*self.shared.disk, self.log_end_offset(), self.last_epoch());
         let bases = segment_bases(disk, copy)?;
