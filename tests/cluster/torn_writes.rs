@@ -55,7 +55,8 @@ async fn replica_whose_last_batch_has_a_wrong_offset_or_epoch_is_not_elected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_that_was_set_aside_keeps_a_shorter_one_from_being_elected() {
-    let mut nodes = one_partition::prepare(&[]);
+    // A journal would restore the lost records.
+    let mut nodes = one_partition::prepare(&["ottla.log.journal.bytes=0"]);
     one_partition::start(&mut nodes).await;
     produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
     nodes.node(3).stop();
@@ -69,7 +70,9 @@ async fn log_that_was_set_aside_keeps_a_shorter_one_from_being_elected() {
     fs::rename(&own, &set_aside).unwrap();
     let segment = fs::File::options().write(true).open(segment_paths(&log_dir(1)).pop().unwrap()).unwrap();
     segment.set_len(5 * RECORD_BYTES as u64).unwrap();
-    nodes.start_all();
+    [2, 3].into_iter().for_each(|id| nodes.node(id).start());
+    until_logged(&mut nodes, 2, "brokers [1] are down and may have committed records").await;
+    nodes.node(1).start();
     until_logged(&mut nodes, 2, "the most complete log, on broker 2, is damaged").await;
 
     nodes.node(2).stop();

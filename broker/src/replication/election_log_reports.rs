@@ -26,7 +26,7 @@ pub(super) struct LogReporter {
     active_since: Option<Instant>,
     /// The last logged reason for each partition that stays without a leader.
     logged: BTreeMap<PartitionKey, LeaderlessReason>,
-    /// Where the damaged log ends that a replica has set aside, for each partition that has no trusted replica.
+    /// Where the damaged log ends that a replica has set aside, for each leaderless partition.
     copy_ends: BTreeMap<PartitionKey, i64>,
 }
 
@@ -144,11 +144,10 @@ impl LogReporter {
     async fn update_copy_ends(&mut self, cluster: &Cluster, image: &Image) {
         let (node_id, known) = (cluster.node_id(), std::mem::take(&mut self.copy_ends));
         for (topic, index, state) in leaderless_partitions(image, node_id) {
+            // A trusted replica is no reason to skip this. It may report a loss, and its log right afterwards.
             let is_being_repaired = state.log_election.loss_of(node_id) > Some(Loss::Unflushed);
-            let is_needed = is_being_repaired && !state.replicas.iter().any(|id| state.is_trusted(*id));
-            let Some(partition) = cluster.partitions().get_open(topic.id, index).filter(|_| is_needed) else {
-                continue;
-            };
+            let partition = cluster.partitions().get_open(topic.id, index);
+            let Some(partition) = partition.filter(|_| is_being_repaired) else { continue };
             let read = move |_: &Partitions| partition.log().damaged_copy_end_offset().ok();
             let end_offset = match known.get(&(topic.id, index)) {
                 Some(end_offset) => Some(*end_offset),
