@@ -3,19 +3,26 @@
 use std::fs;
 
 use protocol::records::batches;
+use test_support::supervisor::Supervisor;
 
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, until_logged, until_state};
 use crate::workload::segments::segment_paths;
 
-/// Only nodes 1 and 2 have the last records when all nodes crash. Node 1's segment is damaged, and node 2 returns last.
-async fn assert_intact_replica_wins(damage: impl Fn(&mut Vec<u8>)) {
-    let mut nodes = one_partition::prepare(&[]);
+/// Kills all nodes when only nodes 1 and 2 have the last records. Also returns the log end offset.
+async fn crash_while_node_3_lags(settings: &[&str]) -> (Supervisor, i64) {
+    let mut nodes = one_partition::prepare(settings);
     one_partition::start(&mut nodes).await;
     produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
     nodes.node(3).stop();
     until_state(&mut nodes, 1, |_, isr| isr == [1, 2]).await;
     let end = produce(&nodes, TOPIC, 10, RECORD_BYTES).await;
     nodes.kill_all();
+    (nodes, end)
+}
+
+/// Node 1's segment is damaged, and node 2 returns last.
+async fn assert_intact_replica_wins(damage: impl Fn(&mut Vec<u8>)) {
+    let (mut nodes, end) = crash_while_node_3_lags(&[]).await;
 
     let data_dir = nodes.node(1).data_dir.clone();
     // The crash comes before the next checkpoint, however slow this machine is.
@@ -56,13 +63,7 @@ async fn replica_whose_last_batch_has_a_wrong_offset_or_epoch_is_not_elected() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_that_was_set_aside_keeps_a_shorter_one_from_being_elected() {
     // A journal would restore the lost records.
-    let mut nodes = one_partition::prepare(&["ottla.log.journal.bytes=0"]);
-    one_partition::start(&mut nodes).await;
-    produce(&nodes, TOPIC, 2, RECORD_BYTES).await;
-    nodes.node(3).stop();
-    until_state(&mut nodes, 1, |_, isr| isr == [1, 2]).await;
-    let end = produce(&nodes, TOPIC, 10, RECORD_BYTES).await;
-    nodes.kill_all();
+    let (mut nodes, end) = crash_while_node_3_lags(&["ottla.log.journal.bytes=0"]).await;
 
     // Node 2 had just begun to fetch its replica again, and node 1 loses its last records.
     let log_dir = |id: i32| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"));
