@@ -69,6 +69,8 @@ async fn log_that_was_set_aside_keeps_a_shorter_one_from_being_elected() {
     let log_dir = |id: i32| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"));
     let (own, set_aside) = (log_dir(2), log_dir(2).with_extension(format!("{:032x}-damaged", 1)));
     fs::rename(&own, &set_aside).unwrap();
+    // A later copy, without records, must not hide it.
+    fs::create_dir(own.with_extension(format!("{:032x}-damaged", 2))).unwrap();
     let segment = fs::File::options().write(true).open(segment_paths(&log_dir(1)).pop().unwrap()).unwrap();
     segment.set_len(5 * RECORD_BYTES as u64).unwrap();
     [2, 3].into_iter().for_each(|id| nodes.node(id).start());

@@ -10,7 +10,7 @@ use state::cluster::{
     ReplicaReport, Topic,
 };
 use tokio::time::Instant;
-use tracing::error;
+use tracing::{error, warn};
 
 use super::replica_reports::{partition_id, send_reports};
 use crate::cluster::Cluster;
@@ -148,10 +148,15 @@ impl LogReporter {
             let is_being_repaired = state.log_election.loss_of(node_id) > Some(Loss::Unflushed);
             let partition = cluster.partitions().get_open(topic.id, index);
             let Some(partition) = partition.filter(|_| is_being_repaired) else { continue };
-            let read = move |_: &Partitions| partition.log().damaged_copy_end_offset().ok();
+            let read = move |_: &Partitions| {
+                partition.log().damaged_copy_end_offset().unwrap_or_else(|error| {
+                    warn!(%partition, %error, "cannot read the damaged log that was set aside, so it counts as the longest; check the disk");
+                    i64::MAX
+                })
+            };
             let end_offset = match known.get(&(topic.id, index)) {
                 Some(end_offset) => Some(*end_offset),
-                None => cluster.partitions().run_disk_work(read).await.flatten(),
+                None => cluster.partitions().run_disk_work(read).await,
             };
             self.copy_ends.extend(end_offset.map(|end_offset| ((topic.id, index), end_offset)));
         }

@@ -136,18 +136,19 @@ impl PartitionLog {
         Ok(Bytes::new())
     }
 
-    /// Returns the offset after the last intact batch of this log's newest damaged copy, or 0. Reads a whole segment.
+    /// Returns the offset after the last intact batch in this log's damaged copies, or 0. Reads the last segment of each.
     pub fn damaged_copy_end_offset(&self) -> Result<i64, StorageError> {
         let (disk, mut end_offset) = (&*self.shared.disk, 0);
-        if let Some(copy) = partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.last()
-            && partition_metadata::read(disk, copy)? == Some(self.topic_id)
-            && let Some(base) = segment_bases(disk, copy)?.pop()
-        {
-            end_offset = base;
-            visit_intact(disk, copy, base, |batch, _| {
-                end_offset = batch.next_offset();
-                ControlFlow::Continue(())
-            })?;
+        for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
+            if partition_metadata::read(disk, &copy)? == Some(self.topic_id)
+                && let Some(base) = segment_bases(disk, &copy)?.pop()
+            {
+                end_offset = end_offset.max(base);
+                visit_intact(disk, &copy, base, |batch, _| {
+                    end_offset = end_offset.max(batch.next_offset());
+                    ControlFlow::Continue(())
+                })?;
+            }
         }
         Ok(end_offset)
     }
