@@ -199,7 +199,7 @@ impl RaftNetwork<TypeConfig> for Peer {
             );
             return Err(unreachable(io::Error::other(reason)));
         }
-        if rpc.entries.is_empty() && self.unreadable.take(rpc.prev_log_id.map_or(0, |previous| previous.index + 1)) {
+        if rpc.entries.is_empty() && self.unreadable.take() {
             return Err(unreachable(io::Error::other("this node cannot read the entries from its metadata log")));
         }
         self.replicator.append(rpc, option.hard_ttl()).await

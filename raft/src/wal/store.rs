@@ -228,14 +228,15 @@ impl RaftLogReader<TypeConfig> for WalStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, RaftStorageError> {
-        match self.read(start, end, READ_BYTES_MAX).await {
+        let entries = match self.read(start, end, READ_BYTES_MAX).await {
             // Only replication calls this, and a snapshot can take the place of committed entries.
-            Err(_) if self.committed().is_some_and(|committed| start <= committed.index) => {
-                self.unreadable.report(start);
-                Ok(Vec::new())
-            }
-            entries => entries,
+            Err(_) if self.committed().is_some_and(|committed| start <= committed.index) => Vec::new(),
+            entries => entries?,
+        };
+        if entries.is_empty() {
+            self.unreadable.report();
         }
+        Ok(entries)
     }
 }
 

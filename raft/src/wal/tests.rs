@@ -146,6 +146,35 @@ fn last_file(dir: &Path) -> std::path::PathBuf {
     list(&OsDisk, dir, ".log").unwrap().pop().unwrap()
 }
 
+#[tokio::test]
+async fn each_failed_read_fails_the_request_of_its_own_task() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
+    append(&mut wal, 0..3, 5).await;
+    // A reopened log has no entries in its cache.
+    let dir = copy_dir(dir.path());
+    let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
+    wal.save_committed(Some(log_id(1, 2))).await.unwrap();
+    fs::write(last_file(dir.path()), []).unwrap();
+
+    let step = Arc::new(tokio::sync::Barrier::new(4));
+    let readers = [0, 0, 1].map(|start| {
+        let (mut wal, step) = (wal.clone(), Arc::clone(&step));
+        tokio::spawn(async move {
+            let entries = wal.limited_get_log_entries(start, 3).await.unwrap();
+            step.wait().await;
+            step.wait().await;
+            (entries.len(), wal.unreadable().take(), wal.unreadable().take())
+        })
+    });
+    step.wait().await;
+    assert!(!wal.unreadable().take(), "a heartbeat of a task that read nothing was failed");
+    step.wait().await;
+    for reader in readers {
+        assert_eq!(reader.await.unwrap(), (0, true, false));
+    }
+}
+
 /// Truncates the file at every byte and appends zeros or garbage. Recovery must keep exactly the complete records
 /// before that byte, and the log must accept further writes.
 #[tokio::test]
