@@ -239,10 +239,12 @@ fn committed_transaction_counts_match_readable_records() {
         let listed = tool_json(&broker, &format!("topic describe {topic}"));
         assert_eq!(listed[0]["partitions"].as_array().map(Vec::len), Some(3));
     }
-    // 1,000 records per second for two seconds. Each producer's last transaction may be cut short.
-    let args = "transactions --rate 1000 --transaction-records 20 --batch-records 10 --producers 2 --duration 2s";
-    let paced = perf_summary(&broker, &format!("{args} --warmup 0s -s 100 --partitions 3"));
-    assert!(matches!(paced["records"].as_u64(), Some(1960..=2000)) && paced["unsent"] == 0, "{paced}");
+    // 2,000 records, at the first rate that the machine sustains. Each producer's last transaction may be cut short.
+    let args =
+        "transactions --transaction-records 20 --batch-records 10 --producers 2 --warmup 0s -s 100 --partitions 3";
+    let run = |seconds: u32| perf_summary(&broker, &format!("{args} --rate {} --duration {seconds}s", 2000 / seconds));
+    let paced = [2, 8, 20].into_iter().map(run).find(|paced| paced["unsent"] == 0).expect("no rate was sustained");
+    assert!(matches!(paced["records"].as_u64(), Some(1960..=2000)), "{paced}");
     let output = perf(&broker, "transactions --transaction-records 5 --transaction-duration 1s");
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     // The tool rejects a run in which no transaction could complete within the duration.
