@@ -53,7 +53,7 @@ pub fn skip_time(time: Duration) {
     });
 }
 
-/// The number of system calls so far.
+/// The number of system calls so far, without those that tamper with a machine.
 pub fn call_count() -> u64 {
     with_kernel(|kernel| kernel.call_count)
 }

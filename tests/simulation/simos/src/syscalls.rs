@@ -67,13 +67,13 @@ impl Kernel {
                 return None;
             }
         };
-        self.call_count += 1;
         for value in [self.now, self.current as u64, call.number as u64, result as u64] {
             self.fingerprint = (self.fingerprint ^ value).wrapping_mul(0x100_0000_01B3).rotate_left(23);
         }
         if self.is_tampering {
             return Some(result);
         }
+        self.call_count += 1;
         self.now += CALL_TIME;
         if self.pauses_after(call) || call.duration > 0 || self.random.u8(..PREEMPTION_ODDS) == 0 {
             call.result = Some(result);

@@ -11,6 +11,7 @@ use crate::cluster::world::{World, ensure};
 /// How long a delivery can be on its way to a member, which may meanwhile finish the record after an earlier one.
 const DELIVERY_TIME_MAX: Duration = Duration::from_secs(45);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_RECORDS: i32 = 20;
 
 /// Lets the group know its topic. From then on it must deliver every record, whatever `share.auto.offset.reset` says.
 pub(in crate::cluster) async fn subscribe(world: &World) -> Result<(), ClientError> {
@@ -29,15 +30,16 @@ pub(super) async fn work(world: &World, cluster: &Cluster) -> Result<(), ClientE
     Ok(())
 }
 
-/// One in `failure_odds` records is rejected, released or left until its lock expires.
+/// One in `failure_odds` records is rejected, released or left until its lock expires. Returns how many were delivered.
 async fn process(
     world: &World,
     consumer: &mut ShareConsumer,
     joined_at: Duration,
     failure_odds: Option<u64>,
-) -> Result<(), ClientError> {
+) -> Result<usize, ClientError> {
     let mut finished = Vec::new();
-    for acquired in consumer.poll(20, Duration::from_secs(2)).await? {
+    let delivered = consumer.poll(POLL_RECORDS, Duration::from_secs(2)).await?;
+    for acquired in &delivered {
         let (found, now) = (&acquired.record, simos::elapsed());
         let id = record::identify(world, found.key.as_deref(), found.value.as_deref(), None);
         ensure(world.ledger().commit(id, found.offset, now));
@@ -55,12 +57,12 @@ async fn process(
         let Some(verdict) = verdict else { continue };
         queue.accepted.extend((verdict == AcknowledgeType::Accept).then_some(id));
         finished.extend((verdict != AcknowledgeType::Release).then_some((found.partition, id)));
-        consumer.acknowledge(&acquired, verdict);
+        consumer.acknowledge(acquired, verdict);
     }
     let failed = consumer.commit().await;
     finished.retain(|(index, _)| !failed.contains_key(&TopicPartition::new(QUEUE, *index)));
     world.ledger().queue.finished.extend(finished.into_iter().map(|(_, id)| (id, simos::elapsed())));
-    Ok(())
+    Ok(delivered.len())
 }
 
 /// Consumes until each record has been accepted or dead-lettered, and checks that none was dead-lettered undelivered.
@@ -68,7 +70,11 @@ pub(in crate::cluster) async fn drain(world: &World, cluster: &Cluster) -> Resul
     let joined_at = simos::elapsed();
     let mut consumer = ShareConsumer::join(cluster, SHARE_GROUP, &[QUEUE.to_owned()]).await?;
     loop {
-        process(world, &mut consumer, joined_at, None).await?;
+        let is_late = simos::elapsed() > joined_at + DRAIN_TIMEOUT;
+        // Reading the whole dead-letter queue after each poll of a backlog would look like a busy loop.
+        if process(world, &mut consumer, joined_at, None).await? >= POLL_RECORDS as usize && !is_late {
+            continue;
+        }
         let mut unfinished = world.ledger().committed(QUEUE);
         unfinished.retain(|id| !world.ledger().queue.accepted.contains(id));
         let dead = reader::read_leader(world, cluster, &TopicPartition::new(DEAD_LETTERS, 0)).await?.records;
@@ -79,7 +85,7 @@ pub(in crate::cluster) async fn drain(world: &World, cluster: &Cluster) -> Resul
         if unfinished.is_empty() {
             return consumer.close().await;
         }
-        if simos::elapsed() > joined_at + DRAIN_TIMEOUT {
+        if is_late {
             simos::fail(&format!("the share group has skipped records {unfinished:?}"));
         }
     }
