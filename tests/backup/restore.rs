@@ -116,6 +116,24 @@ async fn a_deleted_topic_is_found_and_restored() {
 }
 
 #[tokio::test]
+async fn a_topic_restore_does_not_start_from_a_point_that_is_being_deleted() {
+    let (store, url) = store();
+    store.set_mode(Mode::SlowExpiry);
+    let url = url.replace("timeout.ms=2000", "timeout.ms=60000");
+    let (broker, cluster) = start(&url, &[FREQUENT_POINTS, SHORT_RETENTION]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    run(&broker.address, "backup now");
+    let point = store.keys().into_iter().rfind(|key| key.contains("/points/")).unwrap();
+    let time = archive::format_time(point.rsplit('-').next().unwrap().parse().unwrap());
+    wait_until("the point expires", || store.has_begun_to_delete(&point));
+    // On a slow machine the point is gone before the command starts, which gives another message.
+    let refused = try_run(&broker.address, &format!("backup restore-topic orders --at {time} --as copy"), "");
+    assert!(!refused.status.success(), "{refused:?}");
+    assert!(!run(&broker.address, "topic list").contains("copy"), "{refused:?}");
+}
+
+#[tokio::test]
 async fn an_open_transaction_is_aborted_and_its_producer_cannot_commit() {
     for protocol in BOTH_PROTOCOLS {
         let (_store, url) = store();

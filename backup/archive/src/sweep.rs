@@ -42,12 +42,13 @@ impl Expiry {
 
 impl Archive {
     /// Deletes what `generation` does not need in order to be restored to any time within the retention, and what its
-    /// descendants do not need either.
+    /// descendants do not need either. Drops `points_guard` once no further restore point will be deleted.
     pub async fn sweep(
         &self,
         catalog: &Catalog,
         generation: &str,
         expiry: Expiry,
+        points_guard: impl Sized,
     ) -> Result<SweepReport, ArchiveError> {
         let (points, descendants) =
             (catalog.points(generation), self.descendants(catalog, generation, expiry.now_ms).await?);
@@ -61,6 +62,7 @@ impl Archive {
         let expired = |point, is_used| Deletion::ExpiredObject { point, oldest_point: oldest.point.number, is_used };
         let point_reason = |key: &PointKey| expired(key.number, kept.iter().any(|kept| kept.point == *key));
         self.delete_points(points, &point_reason, &mut report).await?;
+        drop(points_guard);
         let shared_reason = |key: &str| {
             Some(expired(shared_point_number(key)?, kept.iter().any(|kept| kept.shared_keys.contains(key))))
         };

@@ -100,7 +100,7 @@ impl Writer {
 
     async fn sweep(&self, retention_ms: i64, now_ms: i64) -> Vec<PointKey> {
         let (archive, expiry) = (&self.archive, Expiry { retention_ms, interval_ms: 1, now_ms });
-        archive.sweep(&archive.catalog().await.unwrap(), &self.generation, expiry).await.unwrap();
+        archive.sweep(&archive.catalog().await.unwrap(), &self.generation, expiry, ()).await.unwrap();
         archive.points(&self.generation).await.unwrap()
     }
 

@@ -9,6 +9,7 @@ mod attempt;
 mod audit;
 mod bucket_check;
 mod error;
+mod expiry_holds;
 mod generation;
 mod log_reader;
 mod participant;

@@ -8,6 +8,7 @@ use protocol::ErrorCode;
 use tokio::sync::{Mutex, watch};
 
 use super::error::BackupError;
+use super::expiry_holds::ExpiryHolds;
 use super::participant::Participant;
 use super::peers::{active_brokers, send_to_peer};
 use super::slices::Uploader;
@@ -29,6 +30,7 @@ pub(crate) struct Backup {
     pub(super) own_point: std::sync::Mutex<(i64, bool)>,
     /// The newest restore point that this broker has audited. The lock serializes the audits.
     pub(super) audited: Mutex<Option<PointKey>>,
+    pub(super) expiry_holds: ExpiryHolds,
 }
 
 impl Backup {
@@ -36,8 +38,16 @@ impl Backup {
         let (cluster, remote) = (Arc::clone(cluster), Arc::clone(cluster.partitions().remote()?));
         let uploader = Arc::new(Uploader::new(&cluster, &remote));
         let participant = Participant::new(&uploader, transactions);
-        let (requested_after_ms, own_point, audited) = (watch::Sender::new(0), Default::default(), Mutex::default());
-        Some(Arc::new(Backup { cluster, remote, uploader, participant, requested_after_ms, own_point, audited }))
+        Some(Arc::new(Backup {
+            cluster,
+            remote,
+            uploader,
+            participant,
+            requested_after_ms: watch::Sender::new(0),
+            own_point: Default::default(),
+            audited: Mutex::default(),
+            expiry_holds: ExpiryHolds::default(),
+        }))
     }
 
     /// See [`RemoteStorage::is_writable`].
@@ -45,9 +55,13 @@ impl Backup {
         self.remote.is_writable()
     }
 
+    /// The broker that takes the restore points and deletes expired ones.
+    pub(super) fn coordinator(&self) -> Option<i32> {
+        active_brokers(&self.cluster.image()).first().copied()
+    }
+
     pub(super) fn is_coordinator(&self) -> bool {
-        active_brokers(&self.cluster.image()).first() == Some(&self.cluster.node_id())
-            && self.cluster.partitions().has_lease()
+        self.coordinator() == Some(self.cluster.node_id()) && self.cluster.partitions().has_lease()
     }
 
     /// Sends a request to a broker, which may be this one.
@@ -91,6 +105,10 @@ impl Backup {
             }
             Request::CheckTiers { partitions, reads_records } => {
                 self.request_tier_checks(partitions.as_deref(), *reads_records);
+                Ok(Response::Done)
+            }
+            Request::HoldExpiry { topic } => {
+                self.expiry_holds.hold(topic).await;
                 Ok(Response::Done)
             }
         }

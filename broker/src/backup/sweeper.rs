@@ -53,13 +53,17 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
     let Some(newest) = catalog.points(&state.generation).last() else { return Ok(false) };
     check_generations(backup, state, &catalog);
     // Older points may be the only complete ones, or the source of a topic that is being restored.
-    if !backup.audit(newest).await? || backup.cluster.image().needs_restore_points() {
+    if !backup.audit(newest).await? {
+        return Ok(false);
+    }
+    let guard = backup.expiry_holds.lock(|topic| backup.cluster.image().topic(topic).is_some()).await;
+    if guard.is_none() || backup.cluster.image().needs_restore_points() {
         return Ok(false);
     }
     let Some(now_ms) = backup.cluster.partitions().expiry_clock().now_ms() else { return Ok(false) };
     let config = backup.cluster.config().backup.clone();
     let expiry = Expiry { retention_ms: config.retention_ms, interval_ms: config.interval.as_millis() as i64, now_ms };
-    let report = archive.sweep(&catalog, &state.generation, expiry).await?;
+    let report = archive.sweep(&catalog, &state.generation, expiry, guard).await?;
     if let Some(name) = report.waits_for {
         return Err(BackupError::Failed(format!(
             "generation {name} has no restore point yet, and may need any of them; wait for its cluster, or remove it with \

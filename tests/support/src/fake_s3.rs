@@ -37,6 +37,8 @@ pub enum Mode {
     Locked,
     /// Like `Healthy`, but drops the content of large objects, for benchmarks that exclude the cost of the store.
     Discarding,
+    /// Like `Healthy`, but takes three seconds to delete restore points.
+    SlowExpiry,
 }
 
 /// The server stops when this is dropped. Keys in its methods include the URL's prefix.
@@ -54,6 +56,8 @@ struct State {
     first_hashes: BTreeMap<String, u64>,
     overwritten: BTreeSet<String>,
     late_writes: Vec<(Instant, Request)>,
+    /// The paths and bodies of the deletions that `SlowExpiry` has delayed.
+    slow_deletions: String,
 }
 
 impl FakeS3 {
@@ -108,6 +112,11 @@ impl FakeS3 {
     pub fn overwritten_keys(&self) -> Vec<String> {
         lock(&self.state).overwritten.iter().cloned().collect()
     }
+
+    /// Whether the deletion of a restore point has begun in `Mode::SlowExpiry`.
+    pub fn has_begun_to_delete(&self, key: &str) -> bool {
+        lock(&self.state).slow_deletions.contains(key)
+    }
 }
 
 impl Drop for FakeS3 {
@@ -142,6 +151,7 @@ fn handle(state: &Mutex<State>, request: Request) -> Response {
         }
         Mode::Discarding | Mode::Healthy | Mode::Locked | Mode::ReadOnly => lock(state).apply(request),
         Mode::Flaky => handle_with_faults(state, request),
+        Mode::SlowExpiry => handle_with_slow_expiry(state, request),
         Mode::Down => Response::none(),
         Mode::Hanging => {
             while lock(state).mode == Mode::Hanging {
@@ -151,6 +161,17 @@ fn handle(state: &Mutex<State>, request: Request) -> Response {
         }
         Mode::Denying => error(403, "AccessDenied"),
     }
+}
+
+fn handle_with_slow_expiry(state: &Mutex<State>, request: Request) -> Response {
+    if ["POST", "DELETE"].contains(&request.method.as_str()) {
+        let keys = format!("{} {}", request.path, String::from_utf8_lossy(&request.body));
+        if keys.contains("/points/") {
+            lock(state).slow_deletions += &keys;
+            sleep(Duration::from_secs(3));
+        }
+    }
+    lock(state).apply(request)
 }
 
 fn handle_with_faults(state: &Mutex<State>, request: Request) -> Response {

@@ -6,11 +6,12 @@ use archive::{ArchiveError, Coverage, PartitionPoint, PointKey, format_time};
 use futures_util::future::join_all;
 use protocol::ErrorCode;
 use state::cluster::{ApiError, BackupChange, BlockRef, SCHEMAS_TOPIC, check_topic_name, is_internal};
-use tracing::info;
+use tracing::{debug, info};
 
 use super::plan::{saved_topics, topic_rows};
 use super::retention::RetentionGuard;
 use crate::backup::service::Backup;
+use crate::backup::step::Request;
 use crate::cluster::new_id;
 
 /// How many restore points are read at once in the search for a topic.
@@ -72,9 +73,30 @@ impl Backup {
             .protect(&mut restored.topic, rows)
             .await
             .map_err(unavailable)?;
+        self.hold_point(key, new_name).await?;
         self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
         info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
         Ok(key.time_ms)
+    }
+
+    /// Keeps the restore point from expiring until the topic exists.
+    async fn hold_point(&self, key: &PointKey, topic: &str) -> Result<(), ApiError> {
+        // An earlier release refuses the request, which must not prevent a restore.
+        if let Some(coordinator) = self.coordinator()
+            && let Err(error) = self.send(coordinator, &Request::HoldExpiry { topic: topic.to_owned() }).await
+        {
+            debug!(topic, %error, "failed to hold back the expiry of restore points");
+        }
+        match self.remote.archive.point(&key.to_string()).await {
+            Err(ArchiveError::Missing { .. }) => Err(ApiError::new(
+                ErrorCode::INVALID_REQUEST,
+                format!(
+                    "The restore point of {} has just expired. Give a later time with --at.",
+                    format_time(key.time_ms)
+                ),
+            )),
+            point => point.map(drop).map_err(unavailable),
+        }
     }
 
     /// Finds the first of `points`, which are ordered newest first, that has the topic.

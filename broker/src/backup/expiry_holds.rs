@@ -1,0 +1,53 @@
+//! Keeps a sweep from deleting the restore point of a topic restore that is about to start.
+//!
+//! Once the topic exists, the metadata holds back expiry. Until then the sweeping broker must know of the restore itself.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::Instant;
+
+/// Ends the hold of a restore that failed before it created its topic.
+const HOLD_TIME: Duration = Duration::from_secs(60);
+
+type Deadlines = BTreeMap<String, Instant>;
+
+/// The names of the topics that restores are about to create.
+#[derive(Default)]
+pub(super) struct ExpiryHolds(Mutex<Deadlines>);
+
+impl ExpiryHolds {
+    /// Returns when no restore point is being deleted. None is deleted afterwards until `topic` exists.
+    pub(super) async fn hold(&self, topic: &str) {
+        let mut deadlines = self.0.lock().await;
+        deadlines.retain(|_, deadline| *deadline > Instant::now());
+        deadlines.insert(topic.to_owned(), Instant::now() + HOLD_TIME);
+    }
+
+    /// Returns the guard under which restore points may be deleted, unless a hold is in effect.
+    pub(super) async fn lock(&self, topic_exists: impl Fn(&str) -> bool) -> Option<MutexGuard<'_, Deadlines>> {
+        let mut deadlines = self.0.lock().await;
+        deadlines.retain(|topic, deadline| *deadline > Instant::now() && !topic_exists(topic));
+        deadlines.is_empty().then_some(deadlines)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn hold_lasts_until_its_topic_exists_or_its_time_is_up() {
+        let holds = ExpiryHolds::default();
+        holds.hold("first").await;
+        holds.hold("second").await;
+        assert!(holds.lock(|topic| topic == "first").await.is_none());
+        assert!(holds.lock(|topic| topic == "second").await.is_some());
+
+        holds.hold("failed").await;
+        assert!(holds.lock(|_| false).await.is_none());
+        tokio::time::advance(HOLD_TIME).await;
+        assert!(holds.lock(|_| false).await.is_some());
+    }
+}
