@@ -61,6 +61,27 @@ async fn replica_whose_last_batch_has_a_wrong_offset_or_epoch_is_not_elected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_epoch_early_in_the_last_complete_log_does_not_let_a_lagging_replica_win() {
+    // A journal would correct the epoch.
+    let (mut nodes, end) = crash_while_node_3_lags(&["ottla.log.journal.bytes=0"]).await;
+    let log_dir = |id: i32| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"));
+    fs::remove_dir_all(log_dir(2)).unwrap();
+    fs::remove_file(log_dir(1).join("leader-epoch-checkpoint")).unwrap();
+    let segment = segment_paths(&log_dir(1)).remove(0);
+    let mut bytes = fs::read(&segment).unwrap();
+    let second_start = batches(&bytes).next().unwrap().unwrap().size_bytes();
+    bytes[second_start + 12] ^= 1;
+    fs::write(segment, bytes).unwrap();
+
+    // Node 1 returns when it is known to have the last complete log.
+    [2, 3].into_iter().for_each(|id| nodes.node(id).start());
+    until_logged(&mut nodes, 2, "brokers [1] are down and may have committed records").await;
+    nodes.node(1).start();
+    nodes.wait_until_healthy().await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_that_was_set_aside_keeps_a_shorter_one_from_being_elected() {
     // A journal would restore the lost records.
     let (mut nodes, end) = crash_while_node_3_lags(&["ottla.log.journal.bytes=0"]).await;

@@ -278,6 +278,23 @@ fn recovery_does_not_adopt_the_wrong_epoch_of_a_flushed_batch() {
 }
 
 #[test]
+fn a_wrong_epoch_that_recovery_cannot_look_up_costs_only_its_own_batch() {
+    for (batch, byte) in (0..BATCHES - 2).flat_map(|batch| [(batch, 12), (batch, 15)]) {
+        let fixture = Fixture::new(10, false);
+        let (segment, position) = fixture.locate(batch);
+        let fixture = fixture.restart(|path| {
+            flip_bit(&segment, position + byte, 3);
+            fs::remove_file(path.join(partition(0).to_string()).join("leader-epoch-checkpoint")).unwrap();
+        });
+        let (log, case) = (&fixture.log, format!("batch {batch}, byte {byte}"));
+        assert_eq!((log.last_epoch(), log.first_implausible_offset(5).unwrap()), (5, None), "{case}");
+        assert_eq!(log.end_offset_for_epoch(4), Some((4, if batch == 5 { 10 } else { 12 })), "{case}");
+        let damaged: Vec<_> = scrub(log).iter().map(|damage| damage.offsets.clone()).collect();
+        assert_eq!(damaged, [2 * batch as i64..2 * batch as i64 + 2], "{case}");
+    }
+}
+
+#[test]
 fn a_damaged_copy_yields_no_batch_with_a_wrong_base_offset() {
     for (batch, bit) in (0..BATCHES).flat_map(|batch| (0..7).map(move |bit| (batch, bit))) {
         let fixture = Fixture::new(10, false);

@@ -11,6 +11,7 @@
 //! The other replicas follow a leader's log start offset and copy its gaps. So a replicated log opens only if some file
 //! accounts for the offsets that it lacks. Losing that evidence costs a repair, and never records.
 
+mod epoch_outliers;
 mod epoch_rebuild;
 mod segment_loader;
 pub(crate) mod torn_tail;
@@ -30,6 +31,7 @@ use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::{copied_gaps, deletion_marker};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
 use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
+use epoch_outliers::EpochOutliers;
 use epoch_rebuild::EpochRebuild;
 use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
 
@@ -185,6 +187,7 @@ pub(crate) fn open(
         forbids_gap: false,
         recovery_point,
         epoch_rebuild: epoch_rebuild.as_ref(),
+        epoch_outliers: &EpochOutliers::default(),
         confirmed_epochs_end: if are_epochs_confirmed { recovery_point } else { 0 },
         has_rebooted,
         before_truncation,

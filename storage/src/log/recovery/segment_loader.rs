@@ -7,6 +7,7 @@ use std::sync::Arc;
 use protocol::records::Batch;
 use tracing::warn;
 
+use super::epoch_outliers::EpochOutliers;
 use super::epoch_rebuild::EpochRebuild;
 use super::torn_tail::InvalidTail;
 use crate::config::{LogConfig, SharedLimits};
@@ -36,6 +37,7 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) epoch_rebuild: Option<&'a EpochRebuild>,
     /// The offset below which that file outranks a batch's own epoch, which no checksum covers.
     pub(crate) confirmed_epochs_end: i64,
+    pub(crate) epoch_outliers: &'a EpochOutliers,
     pub(crate) has_rebooted: bool,
     pub(crate) before_truncation: &'a dyn Fn(),
 }
@@ -281,6 +283,7 @@ impl SegmentLoader<'_> {
             if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }
+            self.epoch_outliers.discard_before(batch, epochs);
             if let Some(rebuild) = self.epoch_rebuild {
                 rebuild.assign_in_gap(epochs, batch);
             }
