@@ -52,7 +52,7 @@ impl Mirrors {
             for key in unconfirmed_keys {
                 let values: Vec<_> = answers.iter().filter_map(|(_, other)| other.settings.get(&key)).collect();
                 let local = image.topic_configs(name).and_then(|local| local.get(&key));
-                let value = if is_complete { safest(&values).or(settings.get(&key)) } else { local };
+                let value = if is_complete { safest(&values, local).or(settings.get(&key)) } else { local };
                 match value.cloned() {
                     Some(value) => settings.insert(key, value),
                     None => settings.remove(&key),
@@ -109,12 +109,15 @@ impl Mirrors {
     }
 }
 
-/// Of the brokers' values for one setting, the highest limit, or else the most common one. In a tie, nothing is compacted.
-fn safest<'a>(values: &[&'a String]) -> Option<&'a String> {
+/// Of the brokers' values for one setting, the highest limit, or else the copy's own, or else the most common one. In a tie,
+/// nothing is compacted. A majority does not outvote the copy, because outdated DNS can lead two connections to one broker.
+fn safest<'a>(values: &[&'a String], local: Option<&String>) -> Option<&'a String> {
     // A negative limit is none.
     let limit = |value: &str| value.parse::<i64>().ok().map(i64::cast_unsigned);
     let count = |value: &str| values.iter().filter(|other| **other == value).count();
-    values.iter().copied().max_by_key(|value| (limit(value), count(value), !value.contains("compact"), *value))
+    let rank =
+        |value: &&'a String| (limit(value), local == Some(*value), count(value), !value.contains("compact"), *value);
+    values.iter().copied().max_by_key(rank)
 }
 
 #[cfg(test)]
@@ -123,15 +126,19 @@ mod tests {
 
     #[test]
     fn one_brokers_default_removes_no_records() {
-        for (values, expected) in [
-            ("1000 604800000 1000", "604800000"),
-            ("604800000 -1", "-1"),
-            ("compact delete delete", "delete"),
-            ("compact delete", "delete"),
-            ("compact compact delete", "compact"),
+        for (values, local, expected) in [
+            ("1000 604800000 1000", Some("1000"), "604800000"),
+            ("604800000 -1", None, "-1"),
+            ("compact delete delete", None, "delete"),
+            ("compact delete", None, "delete"),
+            ("compact compact delete", None, "compact"),
+            ("compact compact delete", Some("delete"), "delete"),
+            ("compact delete delete", Some("compact"), "compact"),
+            ("compact compact compact", Some("delete"), "compact"),
         ] {
-            let values: Vec<_> = values.split(' ').map(str::to_owned).collect();
-            assert_eq!(safest(&values.iter().collect::<Vec<_>>()).unwrap(), expected);
+            let (values, local): (Vec<_>, _) =
+                (values.split(' ').map(str::to_owned).collect(), local.map(str::to_owned));
+            assert_eq!(safest(&values.iter().collect::<Vec<_>>(), local.as_ref()).unwrap(), expected);
         }
     }
 }
