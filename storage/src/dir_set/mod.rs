@@ -72,7 +72,8 @@ impl ListedDir {
     }
 
     fn fail_at_startup(&self, error: &StorageError) {
-        error!(dir = %self.path.display(), %error, "log directory offline; its replicas are unavailable");
+        let remedy = if error.is_disk_full() { "free some space" } else { "check the disk" };
+        error!(dir = %self.path.display(), %error, "log directory offline; its replicas are unavailable; {remedy} and restart");
         self.startup_failure.get_or_init(|| error.to_string());
         if let Some(log_dir) = &self.log_dir {
             log_dir.state().reject_writes(&self.path, error);

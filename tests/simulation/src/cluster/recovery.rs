@@ -20,6 +20,7 @@ pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 pub(super) const NO_RECORDS_LEFT: &str = "a replica lost its data, and no other replica has any records";
 pub(super) const UNCLEAN_ELECTION: &str = "kafka-leader-election --election-type unclean --all-topic-partitions";
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+const STARTED_ON_FULL_DISK: &str = "its replicas are unavailable; free some space and restart";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Long enough for a pass of the scrubber and the repairs that it causes.
 const SCRUB_TIME: Duration = Duration::from_secs(15);
@@ -101,6 +102,10 @@ pub(super) async fn await_health(world: &World) {
     persist(world, "healing", async || {
         if simos::elapsed() > started + ELECTION_TIMEOUT {
             resolve_refused_elections(world).await;
+        }
+        // The journal cannot be replayed onto a full disk.
+        for node in world.nodes().iter().filter(|node| node.process().output().contains(STARTED_ON_FULL_DISK)) {
+            drop(node.stop().await);
         }
         for node in world.nodes().iter().filter(|node| node.is_damaged.get() && refuses_to_start(node)) {
             if !world.has_replicas() {
