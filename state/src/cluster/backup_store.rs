@@ -53,8 +53,10 @@ impl Image {
     pub fn needs_restore_points(&self) -> bool {
         let lacks_second_copy = |(id, restore): (&Uuid, &Arc<TopicRestore>)| {
             self.topic_by_id(*id).iter().flat_map(|topic| &topic.partitions).any(|state| {
-                let copies = state.replicas.iter().filter(|id| !restore.pending_brokers.contains(id));
-                copies.count() < state.replicas.len().min(2)
+                // A replica that a reassignment adds downloads nothing, and may have nothing yet.
+                let settled = state.replicas.iter().filter(|id| !state.adding.contains(id));
+                let copies = settled.clone().filter(|id| !restore.pending_brokers.contains(id));
+                copies.count() < settled.count().min(2)
             })
         };
         self.restoring_topics().next().is_some() || self.topic_restores().any(lacks_second_copy)

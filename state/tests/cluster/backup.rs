@@ -1,8 +1,8 @@
 //! The metadata fences stale writers of the backup.
 
 use state::cluster::{
-    BackupChange, BackupCommit, BlockRef, ClusterBackup, ClusterRestore, PartitionBackup, PartitionId, PointTimes,
-    RestoredTopic, TopicSource,
+    BackupChange, BackupCommit, BlockRef, BrokerIncarnation, ClusterBackup, ClusterRestore, PartitionBackup,
+    PartitionId, PointTimes, Reassignment, RestoredTopic, TopicSource,
 };
 
 use super::*;
@@ -109,4 +109,18 @@ fn restore_point_is_needed_until_a_restored_partition_has_two_copies() {
         assert!(change(&mut image, BackupChange::ReplicasRestored { topic_id: uuid(2), broker_id }));
     }
     assert!(!image.needs_restore_points(), "the third broker may never return");
+}
+
+#[test]
+fn replica_that_a_reassignment_adds_is_no_copy_of_a_restored_partition() {
+    let mut image = cluster_with_brokers(2);
+    let broker_epoch = register(&mut image, registration(2, 1, -1)).unwrap();
+    let source = TopicSource { point_key: "point".into(), topic_id: uuid(1), leader_epoch: 0, tiered: BTreeMap::new() };
+    let restored = RestoredTopic { topic: topic("copy", 2, &[&[2]]), source };
+    assert!(change(&mut image, BackupChange::RestoreTopic(Box::new(restored))));
+    image.apply(&Command::FenceBroker(BrokerIncarnation { broker_id: 2, broker_epoch }));
+    let partition = PartitionId { topic_id: uuid(2), partition: 0 };
+    image.apply(&Command::ReassignPartitions(vec![Reassignment { partition, replicas: Some(vec![0, 1]) }]));
+    assert_eq!(image.topic("copy").unwrap().partitions[0].adding, [0, 1]);
+    assert!(image.needs_restore_points());
 }
