@@ -30,7 +30,7 @@ use fetcher::ReplicaFetcher;
 
 pub(crate) use election_log_reports::pending_election;
 pub(crate) use follower_sessions::{FollowerSessionRequest, FollowerSessions, SentOffsets, SessionFetch};
-pub(crate) use replica_reports::REPORTS_PER_COMMAND;
+pub(crate) use replica_reports::{REPORTS_PER_COMMAND, send_reports};
 pub(crate) use throttle::{ReplicaThrottle, ReplicationSide};
 
 /// Starts the replication tasks. They run until `stop` changes and are idle while every partition has a single

@@ -16,7 +16,7 @@ pub(super) fn partition_id(key: PartitionKey) -> PartitionId {
 
 /// Proposes the reports to the controller, and returns the partitions whose report was accepted. The caller retries the
 /// others.
-pub(super) async fn send_reports(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
+pub(crate) async fn send_reports(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
     let mut accepted = Vec::new();
     for reports in reports.chunks(REPORTS_PER_COMMAND) {
         let command = Command::ReportReplicas { replica: cluster.incarnation(), reports: reports.to_vec() };

@@ -9,16 +9,18 @@ use archive::{Archive, BlockStream, Coverage, PartitionPoint};
 use futures_util::{StreamExt, stream};
 use protocol::Uuid;
 use protocol::records::is_mirrored_epoch;
-use state::cluster::{BackupChange, Image, PartitionState};
+use state::cluster::{BackupChange, Loss, PartitionId, ReplicaFinding, ReplicaReport};
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
 
 use super::plan::topic_rows;
 use crate::backup::error::BackupError;
 use crate::backup::service::Backup;
+use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
 use crate::partition::Partition;
 use crate::remote::Activity;
+use crate::replication::send_reports;
 
 const CONCURRENT_PARTITIONS: usize = 4;
 const RETRY_BACKOFF: Duration = Duration::from_secs(3);
@@ -70,9 +72,7 @@ pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError>
                 Err(error) => Err(error.clone()),
             };
             match downloaded {
-                Err(error @ BackupError::Permanent(_))
-                    if !can_replicate(&backup.cluster.image(), topic_id, broker_id) =>
-                {
+                Err(error @ BackupError::Permanent(_)) if !prepare_to_replicate(&backup.cluster, topic_id).await => {
                     outcome = Err(error)
                 }
                 Ok(()) | Err(BackupError::Permanent(_)) => {
@@ -85,15 +85,20 @@ pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError>
     outcome
 }
 
-/// Whether the broker can fetch the topic from its leaders instead, for example after it was down until the restore point
-/// expired. Its incomplete replicas must not be electable.
-fn can_replicate(image: &Image, topic_id: Uuid, broker_id: i32) -> bool {
+/// Returns whether the broker can fetch the topic from its leaders instead, for example after it was down until the restore
+/// point expired. Its incomplete replicas must not be electable then, so it reports those that are.
+async fn prepare_to_replicate(cluster: &Arc<Cluster>, topic_id: Uuid) -> bool {
+    let (image, broker_id, mut reports) = (cluster.image(), cluster.node_id(), Vec::new());
     let partitions = image.topic_by_id(topic_id).map_or(&[][..], |topic| &topic.partitions);
-    partitions.iter().filter(|state| state.replicas.contains(&broker_id)).all(|state: &PartitionState| {
-        image.is_active(state.leader)
-            && !image.is_restoring(topic_id, state.leader)
-            && !state.complete_replicas().contains(&broker_id)
-    })
+    for (partition, state) in (0..).zip(partitions).filter(|(_, state)| state.replicas.contains(&broker_id)) {
+        if !image.is_active(state.leader) || image.is_restoring(topic_id, state.leader) {
+            return false;
+        } else if state.complete_replicas().contains(&broker_id) {
+            let finding = ReplicaFinding::Loss(Loss::Partial);
+            reports.push(ReplicaReport { partition: PartitionId { topic_id, partition }, finding });
+        }
+    }
+    send_reports(cluster, &reports).await.len() == reports.len()
 }
 
 async fn download_topic(
