@@ -1,6 +1,8 @@
 //! Backup, restore and tiered storage with several nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -275,6 +277,52 @@ async fn a_replica_whose_restore_point_is_gone_does_not_hold_up_an_election() {
     nodes.until_in_sync(2, "copy").await;
     check_replicas(&nodes, "copy", 1);
     assert_eq!(run(&nodes.bootstrap, "consume copy --exit-at-end"), "a\nb");
+}
+
+/// Backs up two records in partition 0 of `orders`, takes the bucket away from node 3 alone, and starts to restore the topic
+/// as `copy`. Another node leads that partition.
+fn restore_with_node_3_unable_to_download(directory: &Path, topic_flags: &str) -> TestCluster {
+    let [bucket, empty, link] = ["bucket", "empty", "link"].map(|name| directory.join(name));
+    [&bucket, &empty].into_iter().for_each(|path| std::fs::create_dir(path).unwrap());
+    symlink(&bucket, &link).unwrap();
+    let nodes = TestCluster::prepared_with(3, |_| broker_command());
+    let voters = [1, 2, 3].map(|id| format!("{id}@{}:9093", nodes.host(id))).join(",");
+    let voters = format!("controller.quorum.voters={voters}");
+    let buckets = [&bucket, &bucket, &link].map(|path| format!("ottla.bucket=file://{}", path.display()));
+    let nodes = nodes.add_nodes((1..).zip(&buckets).map(|(id, bucket)| (id, vec![&*voters, bucket])).collect());
+    run(&nodes.bootstrap, &format!("kafka-topics --create --topic orders {topic_flags}"));
+    run_with_input(&nodes.bootstrap, "produce orders --partition 0", "a\nb\n");
+    run(&nodes.bootstrap, "backup now");
+    std::fs::remove_file(&link).unwrap();
+    symlink(&empty, &link).unwrap();
+    let first = format!("{}:9092", nodes.host(1));
+    try_run(&first, "backup restore-topic orders --as copy --stall-timeout-ms 1", "");
+    let placement = run(&first, "kafka-topics --describe --topic copy");
+    assert!(!placement.contains("Partition: 0\tLeader: 3"), "{placement}");
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_cannot_download_replicates_even_if_the_minimum_isr_needs_it() {
+    let (directory, flags) =
+        (tempfile::tempdir().unwrap(), "--replica-assignment 1:2:3 --config min.insync.replicas=3");
+    let nodes = restore_with_node_3_unable_to_download(directory.path(), flags);
+    wait_until("node 3 has given up the download", || {
+        !String::from_utf8_lossy(&try_run(&nodes.bootstrap, "doctor --read-only", "").stdout).contains("being restored")
+    });
+    nodes.until_in_sync(1, "copy").await;
+    run_with_input(&nodes.bootstrap, "produce copy", "c\n");
+    assert_eq!(run(&nodes.bootstrap, "consume copy --exit-at-end"), "a\nb\nc");
+    check_replicas(&nodes, "copy", 1);
+}
+
+#[test]
+fn backup_now_fails_if_it_leaves_out_a_restored_topic_that_takes_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = restore_with_node_3_unable_to_download(directory.path(), "--replica-assignment 1,2,3");
+    let first = format!("{}:9092", nodes.host(1));
+    wait_until("the copy takes writes", || try_run(&first, "produce copy --partition 0", "c\n").status.success());
+    assert_fails(&first, "backup now", "topic copy is still being restored");
 }
 
 #[test]

@@ -72,14 +72,20 @@ impl Attempt<'_> {
             time_ms: times.completed_ms,
             is_partial: lacks.is_some(),
         };
-        let point = backup.write_point(key, (started_at, times), collected, last).await?;
         let remedy =
             "a restore of it needs ottla.restore.skip.damaged; run `ottla doctor` to see why they are unavailable";
-        problems.set(Activity::PartialPoint, lacks.map(|names| format!("{names}; {remedy}")));
+        // Routine points omit a topic during every restore, so only a client that waits for one learns of that.
+        let omitted = collected.omitted_writable_topic();
+        let omitted =
+            omitted.map(|name| format!("topic {name} is still being restored; run `ottla backup now` after that"));
+        let is_lacking = key.is_partial || omitted.is_some();
+        let problem = lacks.map(|names| format!("{names}; {remedy}")).or(omitted.filter(|_| is_requested));
+        let point = backup.write_point(key, (started_at, times), collected, last).await?;
+        problems.set(Activity::PartialPoint, problem);
         if is_requested || last.is_some_and(|last| last.invalidations != point.invalidations) {
             backup.audit(&point.key).await?;
         }
-        *lock(&backup.own_point) = (times.completed_ms, point.key.is_partial);
+        *lock(&backup.own_point) = (times.completed_ms, is_lacking);
         backup.cluster.change_backup(BackupChange::CompletePoint { generation, number, times }).await?;
         Ok(point)
     }

@@ -62,6 +62,15 @@ impl Collected {
             others => Some(format!("{named} and {others} more")),
         }
     }
+
+    /// Names a topic that the point leaves out because it is still being restored, although it can take writes.
+    pub(super) fn omitted_writable_topic(&self) -> Option<&str> {
+        let image = &self.image;
+        let mut omitted = image.restoring_topics().filter(|topic| is_incomplete_copy(image, topic));
+        let topic =
+            omitted.find(|topic| topic.partitions.iter().any(|state| !image.is_restoring(topic.id, state.leader)));
+        topic.map(|topic| &*topic.name)
+    }
 }
 
 impl Backup {

@@ -26,7 +26,7 @@ pub(crate) struct Backup {
     pub(super) participant: Participant,
     /// A client is waiting for a restore point that starts after this time.
     pub(super) requested_after_ms: watch::Sender<i64>,
-    /// When this broker last completed a restore point, and whether that is partial.
+    /// When this broker last completed a restore point, and whether that lacks records.
     pub(super) own_point: std::sync::Mutex<(i64, bool)>,
     /// The newest restore point that this broker has audited. The lock serializes the audits.
     pub(super) audited: Mutex<Option<PointKey>>,

@@ -289,8 +289,8 @@ fn a_wrong_epoch_that_recovery_cannot_look_up_costs_only_its_own_batch() {
         let (log, case) = (&fixture.log, format!("batch {batch}, byte {byte}"));
         assert_eq!((log.last_epoch(), log.first_implausible_offset(5).unwrap()), (5, None), "{case}");
         assert_eq!(log.end_offset_for_epoch(4), Some((4, if batch == 5 { 10 } else { 12 })), "{case}");
-        let damaged: Vec<_> = scrub(log).iter().map(|damage| damage.offsets.clone()).collect();
-        assert_eq!(damaged, [2 * batch as i64..2 * batch as i64 + 2], "{case}");
+        let damaged: Vec<_> = scrub(log).iter().map(|damage| (damage.offsets.start, damage.offsets.end)).collect();
+        assert_eq!(damaged, [(2 * batch as i64, 2 * batch as i64 + 2)], "{case}");
     }
 }
 
