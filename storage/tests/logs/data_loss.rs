@@ -176,9 +176,8 @@ fn damage_to_any_auxiliary_file_loses_no_record() {
 #[test]
 fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
     // `field` is a byte position in the batch: 7 is the lowest byte of the base offset, and 15 that of the leader
-    // epoch. A log with a wrong base offset before its last batch does not open at all (`torn_tail.rs`), and two later
-    // batches outvote a wrong epoch (`unchecked_fields.rs`).
-    for (batch, field) in [(7, 7), (6, 15), (7, 15)] {
+    // epoch. A log with a wrong base offset before its last batch does not open at all (`torn_tail.rs`).
+    for (batch, field) in [(7, 7), (0, 15), (3, 15), (7, 15)] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
         let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
         for _ in 0..8 {
@@ -196,7 +195,7 @@ fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
 
 #[test]
 fn an_unreadable_last_batch_is_implausible_and_does_not_hide_a_wrong_epoch() {
-    for (batch_with_wrong_epoch, expected) in [(Some(6), 12), (None, 14)] {
+    for (batch_with_wrong_epoch, expected) in [(Some(3), 6), (None, 14)] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
         let (dir, log) = open_first_partition(&disk, path.path(), config());
         for _ in 0..8 {

@@ -282,11 +282,13 @@ fn a_wrong_epoch_that_recovery_cannot_look_up_costs_only_its_own_batch() {
     for (batch, byte) in (0..BATCHES - 2).flat_map(|batch| [(batch, 12), (batch, 15)]) {
         let fixture = Fixture::new(10, false);
         let (segment, position) = fixture.locate(batch);
-        let fixture = fixture.restart(|path| {
-            flip_bit(&segment, position + byte, 3);
-            fs::remove_file(path.join(partition(0).to_string()).join("leader-epoch-checkpoint")).unwrap();
-        });
-        let (log, case) = (&fixture.log, format!("batch {batch}, byte {byte}"));
+        let Fixture { dir, log, path, .. } = fixture;
+        drop((log, dir));
+        flip_bit(&segment, position + byte, 3);
+        fs::remove_file(segment.with_file_name("leader-epoch-checkpoint")).unwrap();
+        let dir = open_dir(&FaultyDisk::default(), path.path());
+        let log = &dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+        let case = format!("batch {batch}, byte {byte}");
         assert_eq!((log.last_epoch(), log.first_implausible_offset(5).unwrap()), (5, None), "{case}");
         assert_eq!(log.end_offset_for_epoch(4), Some((4, if batch == 5 { 10 } else { 12 })), "{case}");
         let damaged: Vec<_> = scrub(log).iter().map(|damage| (damage.offsets.start, damage.offsets.end)).collect();

@@ -176,6 +176,7 @@ pub(crate) fn open(
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
     let are_epochs_confirmed =
         epoch_rebuild.is_none() && checkpointed.is_replicated && checkpointed.epochs_checksum.is_some();
+    let epoch_outliers = checkpointed.is_replicated.then(EpochOutliers::default);
     let loader = SegmentLoader {
         disk,
         dir,
@@ -187,7 +188,7 @@ pub(crate) fn open(
         forbids_gap: false,
         recovery_point,
         epoch_rebuild: epoch_rebuild.as_ref(),
-        epoch_outliers: &EpochOutliers::default(),
+        epoch_outliers: epoch_outliers.as_ref(),
         confirmed_epochs_end: if are_epochs_confirmed { recovery_point } else { 0 },
         has_rebooted,
         before_truncation,

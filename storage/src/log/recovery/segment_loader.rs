@@ -37,7 +37,8 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) epoch_rebuild: Option<&'a EpochRebuild>,
     /// The offset below which that file outranks a batch's own epoch, which no checksum covers.
     pub(crate) confirmed_epochs_end: i64,
-    pub(crate) epoch_outliers: &'a EpochOutliers,
+    /// Not set for an only replica, which would gain nothing and stop serving the outlier's records.
+    pub(crate) epoch_outliers: Option<&'a EpochOutliers>,
     pub(crate) has_rebooted: bool,
     pub(crate) before_truncation: &'a dyn Fn(),
 }
@@ -283,7 +284,9 @@ impl SegmentLoader<'_> {
             if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }
-            self.epoch_outliers.discard_before(batch, epochs);
+            if let Some(outliers) = self.epoch_outliers {
+                outliers.discard_before(batch, epochs);
+            }
             if let Some(rebuild) = self.epoch_rebuild {
                 rebuild.assign_in_gap(epochs, batch);
             }
