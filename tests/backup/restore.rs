@@ -127,9 +127,11 @@ async fn a_topic_restore_does_not_start_from_a_point_that_is_being_deleted() {
     let point = store.keys().into_iter().rfind(|key| key.contains("/points/")).unwrap();
     let time = archive::format_time(point.rsplit('-').next().unwrap().parse().unwrap());
     wait_until("the point expires", || store.has_begun_to_delete(&point));
-    // On a slow machine the point is gone before the command starts, which gives another message.
     let refused = try_run(&broker.address, &format!("backup restore-topic orders --at {time} --as copy"), "");
-    assert!(!refused.status.success(), "{refused:?}");
+    // On a slow machine the point is gone while the restore is being planned, or before that.
+    let reasons = ["has just expired", "is missing", "Found no restore point"];
+    let has_reason = reasons.iter().any(|reason| String::from_utf8_lossy(&refused.stderr).contains(reason));
+    assert!(!refused.status.success() && has_reason, "{refused:?}");
     assert!(!run(&broker.address, "topic list").contains("copy"), "{refused:?}");
 }
 
