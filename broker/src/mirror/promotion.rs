@@ -121,6 +121,8 @@ impl Mirrors {
     ) -> Result<(Vec<Arc<Topic>>, Observation), ApiError> {
         let view = source.newest_view().await.map_err(|problem| not_ready(vec![problem]))?;
         let mut problems = self.copy_metadata(runtime, source, &view, true).await;
+        // The command would otherwise report a problem of the last pass as a loss.
+        lock(&runtime.report).problems.retain(|earlier| problems.contains(earlier));
         let (image, compiled) = (self.cluster.image(), pattern.map(compile).transpose()?);
         // Any topic's records may refer to the schemas.
         let is_selected =

@@ -37,6 +37,18 @@ async fn promotion_waits_for_everything_that_the_source_has() {
     assert_eq!(pair.copied_values(), "a b c d");
 }
 
+#[test]
+fn problem_that_has_ended_is_not_reported_as_a_loss() {
+    let mut pair = Pair::mirrored();
+    run(&pair.copy.address, "topic create taken");
+    run(&pair.source.address, "topic create taken");
+    pair.await_change("the conflict is reported", || !pair.status().problems.is_empty());
+    run(&pair.source.address, "topic delete taken");
+    pair.source = pair.source.restart();
+    let report = run(&pair.copy.address, PROMOTE);
+    assert!(!report.contains("taken"), "{report}");
+}
+
 #[tokio::test]
 async fn failover_aborts_open_transactions_and_lists_them() {
     let mut pair = Pair::mirrored();
