@@ -50,9 +50,11 @@ var errorKeywords = []string{
 // benignMessages are not broker faults. In every Sarama release and with any broker, a starting producer may find that
 // it closed its own connection, and reconnect. When the broker is at fault, the line says "because kafka server".
 // A transactional producer retries until the previous transaction's markers are written, which happens after the response.
+// Closing a consumer group does not wait for the goroutine that polls the partition counts, which then finds the client closed.
 var benignMessages = []string{
 	"kafka: broker not connected", "use of closed network connection", "state change to [retrying-", "abandoning broker",
 	"another concurrent operation on the same transaction", "txnmgr/transition", "successful to add partitions txn",
+	sarama.ErrClosedClient.Error(),
 }
 
 func (l *errorLog) add(line string) {
