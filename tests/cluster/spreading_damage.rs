@@ -5,12 +5,14 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use client::{Acks, Cluster, Consumer, Isolation, Producer, StartOffset, TopicPartition, TransactionalProducer};
+use client::{
+    Acks, Cluster, Consumer, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition, TransactionalProducer,
+};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use protocol::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest};
-use protocol::records::{BatchBuilder, Codec, batches};
+use protocol::records::{Codec, batches};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::topics::{self, record_of_size};
 
@@ -38,13 +40,14 @@ async fn create_topic(nodes: &TestCluster, name: &str, cleanup_policy: &str) {
     nodes.until_in_sync(1, name).await;
 }
 
-/// Writes batches of four records. All batches differ, and have the same keys.
+/// Writes batches of four records. All batches differ, and have the same keys. A repair can make a write retry.
 async fn produce(nodes: &TestCluster, topic: &str, count: u8, batch_bytes: usize) {
-    let producer = Producer::new(&nodes.client().await, Acks::All, Codec::None);
+    let mut producer = Producer::new(&nodes.client().await, Acks::All, Codec::None);
     for number in 0..count {
-        let mut batch = BatchBuilder::new(0);
-        (0..4).for_each(|key| batch.append(topics::now_ms(), Some(&[key]), Some(&vec![number; batch_bytes / 4]), &[]));
-        producer.send_batch(topic, 0, batch.build().freeze()).await.unwrap();
+        let (value, timestamp_ms) = (Some(vec![number; batch_bytes / 4].into()), topics::now_ms());
+        let template = OutgoingRecord { value, timestamp_ms, ..Default::default() };
+        let records = [0, 1, 2, 3].map(|key| OutgoingRecord { key: Some(vec![key].into()), ..template.clone() });
+        producer.send(topic, 0, &records).await.unwrap();
     }
 }
 
