@@ -39,8 +39,10 @@ use world::{TEST_ADDRESS, World};
 
 /// Ends a run in which a thread loops without a system call.
 const PROCESSOR_LIMIT_S: u64 = 900;
-/// Several times what the busiest healthy run makes.
+/// Several times what the busiest healthy run makes, with up to five nodes.
 const CALLS_PER_SECOND_MAX: u64 = 40_000;
+/// While they wait for their quorum, all nodes poll each other every 25 and 50 ms, which takes about three quarters of this.
+const CALLS_PER_SECOND_AND_PEER_MAX: u64 = 2_000;
 /// A broker that limits its log this often in one window has a loop, because the clients are too slow to cause that.
 const LOG_FLOODS_MAX: usize = 20;
 
@@ -121,7 +123,8 @@ async fn watch_for_busy_loops(world: Rc<World>) {
         let before = simos::call_count();
         tokio::time::sleep(std::time::Duration::from_secs(WINDOW_S)).await;
         let calls_per_second = (simos::call_count() - before) / WINDOW_S;
-        if calls_per_second > CALLS_PER_SECOND_MAX {
+        let peer_count = (world.nodes().len() * world.nodes().len().saturating_sub(1)) as u64;
+        if calls_per_second > CALLS_PER_SECOND_MAX.max(peer_count * CALLS_PER_SECOND_AND_PEER_MAX) {
             simos::fail(&format!("something retries without a pause: {calls_per_second} system calls a second"));
         }
         for (process, seen_bytes) in processes {
