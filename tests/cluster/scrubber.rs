@@ -130,7 +130,8 @@ async fn replicas_that_are_all_corrupt_at_different_offsets_repair_each_other() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_that_a_truncation_runs_into_is_repaired_without_the_scrubber() {
-    let mut nodes = one_partition::prepare(&["ottla.log.scrub.bytes.per.second=0"]);
+    // With one batch in each response, the followers cannot get all the records that node 1 is to truncate.
+    let mut nodes = one_partition::prepare(&["ottla.log.scrub.bytes.per.second=0", "replica.fetch.max.bytes=1024"]);
     one_partition::start(&mut nodes).await;
     produce(&nodes, one_partition::TOPIC, 10, RECORD_BYTES).await;
     let (cluster, record) = (nodes.client().await, [topics::current_record_of_size(RECORD_BYTES)]);
