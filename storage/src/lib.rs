@@ -52,6 +52,7 @@ pub use disk::{Disk, DiskFile, OsDisk, disable_flushes};
 pub use error::{AppendError, ReadError, RecordError, StorageError};
 pub use journal::{CheckpointScope, Journal};
 pub use log::cleaner::{CompactionBacklog, CompactionLimits, CompactionStats, Throttler};
+pub use log::file_checks::ImplausibleTail;
 pub use log::follower_append::FollowerAppendInfo;
 pub use log::future_log::FutureLog;
 pub use log::offset_gaps::OffsetGap;

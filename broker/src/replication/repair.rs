@@ -78,8 +78,8 @@ async fn take_corrupt_replicas_offline(cluster: &Arc<Cluster>) {
         };
         let can_go_offline = match state.isr.contains(&node_id) {
             true if may_leave_isr(&image, state, node_id) => leave_isr(cluster, key).await == Ok(1),
-            true => blocks_trusted_replica(cluster, key, state),
-            false => state.leader != NO_LEADER,
+            true => blocks_trusted_replica(cluster, key, state) || has_successor_with_tail(cluster, key, state),
+            false => state.leader != NO_LEADER && cluster.partitions().are_leaders_current(),
         };
         if can_go_offline {
             cluster.partitions().run_disk_work(move |partitions| partitions.take_offline(key)).await;
@@ -101,6 +101,13 @@ fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
 fn blocks_trusted_replica(cluster: &Cluster, key: PartitionKey, state: &PartitionState) -> bool {
     let stuck = cluster.partitions().get_open(key.0, key.1).map(|partition| partition.followers_stuck_at_damage());
     stuck.into_iter().flatten().any(|id| state.is_trusted(id) && cluster.image().is_active(id))
+}
+
+/// Whether a follower has an intact copy of this leader's implausible tail. It can never join the ISR, but it wins an election,
+/// for which all replicas must be running.
+fn has_successor_with_tail(cluster: &Cluster, key: PartitionKey, state: &PartitionState) -> bool {
+    cluster.partitions().get_open(key.0, key.1).is_some_and(|partition| partition.is_tail_salvaged())
+        && state.replicas.iter().all(|id| cluster.image().is_active(*id))
 }
 
 /// Removes this replica from the ISR. The controller rejects the request if no other replica is in sync, so one replica

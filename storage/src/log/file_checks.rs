@@ -11,6 +11,15 @@ use crate::mutex::lock;
 use crate::segment::intact_batches::segment_bases;
 use crate::segment::scan::scan;
 
+/// The last batches of a log, if their offsets or leader epochs are known to be wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ImplausibleTail {
+    /// The end of the batches before them.
+    pub start_offset: i64,
+    /// An intact log that reaches this offset has all of them.
+    pub min_end_offset: i64,
+}
+
 enum LastBatch {
     Absent,
     Plausible {
@@ -57,6 +66,17 @@ impl PartitionLog {
         let has_implausible_epoch = last_epoch > last_batch_epoch && last_epoch >= 0;
         let epoch_start = self.end_offset_for_epoch(last_epoch - 1).filter(|_| has_implausible_epoch);
         Ok(epoch_start.map(|(_, start)| start).into_iter().chain(damaged_from).min())
+    }
+
+    /// Returns the tail that recovery has adopted, although it has moved or has an epoch above `leader_epoch`. Unlike
+    /// [`PartitionLog::first_implausible_offset`], this reads nothing.
+    pub fn implausible_tail(&self, leader_epoch: i32) -> Option<ImplausibleTail> {
+        let end_offset = self.log_end_offset();
+        if let Some(start_offset) = self.segments().last()?.gap_before_moved_batch(end_offset) {
+            return Some(ImplausibleTail { start_offset, min_end_offset: start_offset + 1 });
+        }
+        let (_, start_offset) = self.end_offset_for_epoch(leader_epoch).filter(|_| self.last_epoch() > leader_epoch)?;
+        Some(ImplausibleTail { start_offset, min_end_offset: end_offset })
     }
 
     fn inspect_last_batch(&self) -> Result<LastBatch, StorageError> {

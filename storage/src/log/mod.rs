@@ -9,7 +9,7 @@
 mod append;
 pub(crate) mod cleaner;
 pub(crate) mod deferred_sync;
-mod file_checks;
+pub(crate) mod file_checks;
 pub(crate) mod follower_append;
 pub(crate) mod future_log;
 mod idle_files;

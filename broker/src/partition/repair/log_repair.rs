@@ -184,6 +184,12 @@ impl Partitions {
         self.dir_for_opening(self.image().topic_by_id(key.0)?, key.1).ok()
     }
 
+    /// After a restart of the whole cluster, the metadata names dead leaders until their sessions expire. A log that is set aside
+    /// meanwhile may be the best one.
+    pub(crate) fn are_leaders_current(&self) -> bool {
+        self.clock().monotonic_ms() >= 2 * self.config().session_timeout_ms
+    }
+
     /// Reopens an offline log, or replaces it with an empty log. Returns false if the repair must wait until another
     /// replica leads the partition.
     fn reopen(&self, log_dir: &LogDir, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
@@ -196,9 +202,7 @@ impl Partitions {
         // has accepted their loss.
         let leader = topic.partition(key.1).map_or(NO_LEADER, |state| state.leader);
         let is_corrupt = lock(&self.repairs.corrupt).contains(&key);
-        // After a restart of the whole cluster, the metadata image names dead leaders until their sessions expire. So
-        // trust the named leader only after two session timeouts of uptime.
-        let is_leader_alive = is_corrupt || self.clock().monotonic_ms() >= 2 * self.config().session_timeout_ms;
+        let is_leader_alive = is_corrupt || self.are_leaders_current();
         let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
         let is_damaged = matches!(stage, RepairStage::Unreadable { is_damaged: true, .. });
         if has_source && (is_damaged || is_corrupt) {

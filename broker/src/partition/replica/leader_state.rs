@@ -8,6 +8,7 @@ use state::cluster::IsrChange;
 use state::replica::{Assignment, LogRange, PartitionLeader};
 use tokio::sync::{Notify, oneshot};
 
+use super::implausible_tail::TailRepair;
 use crate::partition::DurabilityResult;
 
 /// A request waiting for records to be committed.
@@ -58,6 +59,7 @@ pub(in crate::partition) struct LeaderState {
     follower_log_starts: BTreeMap<i32, i64>,
     /// Notified when a follower's log start offset or the assignment changes.
     log_start_changed: Arc<Notify>,
+    pub(super) tail_repair: Option<TailRepair>,
 }
 
 impl LeaderState {
@@ -74,6 +76,7 @@ impl LeaderState {
             wake_all_below: log.end,
             follower_log_starts: BTreeMap::new(),
             log_start_changed: Arc::default(),
+            tail_repair: None,
         }
     }
 

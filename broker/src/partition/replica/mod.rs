@@ -6,6 +6,7 @@ mod expired_lease;
 mod fetch_from_follower;
 pub(super) mod follower;
 mod high_watermark;
+mod implausible_tail;
 pub(super) mod leader_state;
 pub(super) mod leadership_transfer;
 pub(super) mod log_start;

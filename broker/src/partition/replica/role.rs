@@ -104,7 +104,10 @@ impl Partition {
         // Stop fetching first. Otherwise records fetched from the previous leader could be appended after the offset at
         // which the new epoch starts.
         self.stop_fetching();
-        self.log().become_leader(leader_epoch)?;
+        let tail_repair = self.begin_tail_repair(leader_epoch);
+        if tail_repair.is_none() {
+            self.log().become_leader(leader_epoch)?;
+        }
         let queues = &self.shared.replication_queues;
         let config = LeaderConfig { broker_id: queues.node_id, max_lag_ms: queues.lag_max_ms() };
         self.change_role(leader_epoch, |high_watermark| {
@@ -112,7 +115,9 @@ impl Partition {
             let leader = PartitionLeader::new(now_ms, config, assignment.clone(), log, high_watermark);
             // After a violation the log rejects writes, whatever the role.
             let _ = self.set_high_watermark_within(log, leader.high_watermark());
-            Role::Leader(Box::new(LeaderState::new(leader, log, &assignment)))
+            let mut leader_state = LeaderState::new(leader, log, &assignment);
+            leader_state.tail_repair = tail_repair;
+            Role::Leader(Box::new(leader_state))
         });
         // This call also proposes any ISR change that is already due for the new leader.
         self.advance_high_watermark();
@@ -310,6 +315,7 @@ impl Partition {
                 self.request_verification(fetch.offset);
             }
             let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
+            let decision = leader_state.stop_at_implausible_tail(fetch, decision);
             if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
                 leader_state.leader.set_tiered(self.is_tiering_enabled());
