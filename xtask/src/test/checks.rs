@@ -159,7 +159,7 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: "undisturbed",
-        command: &["nextest", "--workspace", "--test=stalled_fsync", "--test=crash", "--test=cluster"],
+        command: &["nextest", "--workspace", "--test=*"],
         needs: &[],
         budget_s: 120,
         lane: Lane::Exclusive,
