@@ -106,10 +106,8 @@ impl PartitionLog {
         // The log cannot have ended in a gap, unless it was compacted there since.
         let has_ended_in_gap =
             (gap_start + 1..end_offset).contains(&recovery_point) && self.cleaned_offset() <= gap_start;
-        // A gap below the recovery point may be one that an earlier release has copied without recording that.
-        let is_new_gap = recovery_point <= gap_start
-            && self.cleaned_offset() <= gap_start
-            && self.copied_gaps_end.load(Ordering::Acquire) < last.base_offset;
+        // An earlier release has copied gaps without recording that, but the recovery point has confirmed those.
+        let is_new_gap = self.cleaned_offset().max(self.copied_gaps_end.load(Ordering::Acquire)) < last.base_offset;
         // A restore ends a log with an empty batch after a gap.
         if last.record_count > 0 && (has_ended_in_gap || is_new_gap || !self.expects_gaps()) {
             *lock(&self.scrub.unreported) = Some(record_moved_batch(segment, gap_start, &last));

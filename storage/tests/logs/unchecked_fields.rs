@@ -373,6 +373,21 @@ fn a_compacted_log_tells_a_moved_last_batch_from_a_copied_gap_after_a_crash() {
 }
 
 #[test]
+fn a_moved_batch_is_found_after_a_gap_at_the_start_of_a_compacted_log() {
+    for is_flipped in [false, true] {
+        let (disk, path, config) = (FaultyDisk::default(), tempdir(), LogConfig { compact: true, ..config() });
+        let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
+        log.append_as_follower([&i64::to_be_bytes(10), &keyed_batch(0, 10)[8..]].concat().into(), 5, 1_000).unwrap();
+        drop((log, dir));
+        if is_flipped {
+            flip_bit(&files(path.path(), ".log")[0], 7, 6);
+        }
+        let (_dir, log) = open_first_partition(&disk, path.path(), config);
+        assert_eq!(log.first_implausible_offset(5).unwrap(), is_flipped.then_some(0));
+    }
+}
+
+#[test]
 fn epochs_that_start_in_a_copied_gap_survive_a_crash() {
     for has_appended in [false, true] {
         let (disk, path, config) = (FaultyDisk::default(), tempdir(), LogConfig { compact: true, ..config() });
