@@ -80,6 +80,23 @@ fn without_a_reboot_neither_a_hole_nor_a_damaged_last_batch_is_a_torn_write() {
 }
 
 #[test]
+fn whole_last_batch_that_overlaps_its_predecessor_is_never_a_torn_write() {
+    for (number, mask) in [(BATCHES - 2, 0x40), (BATCHES - 1, 1)] {
+        let disk = crash(&[b'v'; 100], true, |bytes, batch| bytes[number * batch + 7] ^= mask);
+        assert_corrupt(&disk, &format!("batch {number}"));
+    }
+}
+
+#[test]
+fn leading_zeros_of_a_base_offset_at_the_end_of_a_sector_are_no_hole() {
+    let overhead_bytes = plain_batch(1, 7, &[b'v'; 400]).len() - 400;
+    for start in 505..512 {
+        let disk = crash(&vec![b'v'; start - overhead_bytes], true, |bytes, _| bytes[start + 100] ^= 1);
+        assert_corrupt(&disk, &format!("the second batch starts at byte {start}"));
+    }
+}
+
+#[test]
 fn hole_after_a_power_loss_is_truncated_and_reported_and_a_copy_is_kept() {
     let disk = crash(&[b'v'; 1_500], true, |bytes, _| bytes[2_048..2_560].fill(0));
     let damaged = segment(&disk);

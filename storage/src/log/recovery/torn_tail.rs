@@ -96,7 +96,9 @@ impl<'a> InvalidTail<'a> {
         let may_be_stale = start.next_multiple_of(SECTOR_BYTES) < end && !is_whole
             || start.is_multiple_of(SECTOR_BYTES) && declared_end.is_none();
         let hole_end = declared_end.unwrap_or(end).clamp(end, self.bytes.end);
-        Ok(next_intact.is_some() && !may_be_stale && !self.has_hole(hole_end)?)
+        // No torn write leaves a whole batch that overlaps the one before it. One of the two has a wrong base offset.
+        let is_overlap = are_records_intact && offset < self.end_offset;
+        Ok((next_intact.is_some() || is_overlap) && !may_be_stale && !self.has_hole(hole_end)?)
     }
 
     fn checksum(&self, range: Range<u64>) -> io::Result<u64> {
@@ -110,7 +112,9 @@ impl<'a> InvalidTail<'a> {
 
     /// Whether a sector with invalid bytes below `end` was never written.
     fn has_hole(&self, end: u64) -> io::Result<bool> {
-        for sector in (self.bytes.start / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).map(|index| index * SECTOR_BYTES) {
+        // A sector that ends within the leading zeros of the base offset looks the same whether it was lost or not.
+        let first_significant = self.bytes.start + u64::from(self.end_offset.leading_zeros() / 8);
+        for sector in (first_significant / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES)).map(|index| index * SECTOR_BYTES) {
             if self.is_zero(sector.max(self.bytes.start)..(sector + SECTOR_BYTES).min(self.bytes.end))? {
                 return Ok(true);
             }
