@@ -146,6 +146,10 @@ impl Manifest {
         Err(StorageError::Corrupt { path: dir.join(file_name(base, ".log")), position: size_bytes, reason })
     }
 
+    pub(crate) fn has_size_of(&self, segment: &Segment) -> bool {
+        self.entry(segment.base_offset()).is_some_and(|entry| entry.size_bytes == segment.size())
+    }
+
     /// Whether a segment's loaded indexes match the listed checksum. True if the manifest has no checksum for the
     /// segment at this size.
     pub(crate) fn matches_indexes(&self, segment: &Segment) -> bool {

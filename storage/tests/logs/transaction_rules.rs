@@ -390,6 +390,24 @@ fn txn_index_lost_after_a_clean_shutdown_is_rebuilt() {
 }
 
 #[test]
+fn copy_of_an_open_log_is_recovered_although_the_shutdown_was_clean() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let mut copy = Vec::new();
+    for id in [1, 2] {
+        let (dir, log) = open_first_partition(&disk, path.path(), config());
+        append_transactional(&log, id, 0, 0, "a").unwrap();
+        end_txn(&log, id, 0, false);
+        copy = files(path.path(), "").into_iter().map(|file| (fs::read(&file).unwrap(), file)).collect();
+        log.close().unwrap();
+        dir.close_clean(std::iter::once(&log)).unwrap();
+    }
+    files(path.path(), "").iter().for_each(|file| fs::remove_file(file).unwrap());
+    copy.iter().for_each(|(content, file)| fs::write(file, content).unwrap());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    assert_eq!(aborted_txns(&log, 0, log.log_end_offset()).len(), 2);
+}
+
+#[test]
 fn txn_index_is_deleted_with_its_segment() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 500, ..config() });

@@ -194,9 +194,8 @@ pub(crate) fn open(
         before_truncation,
     };
     let mut segments = open_closed(&loader, &checkpointed, &bases, &mut epochs)?;
-    let is_clean = checkpointed.clean && !checkpointed.is_unlisted(*active, manifest);
     let (end, producers, reread_bytes, is_sealed) =
-        open_active(&loader, *active, is_clean, &mut segments, &mut epochs)?;
+        open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
     // Only the manifest would show that a segment is missing which is newer than the recovery point.
     if manifest.is_empty()
         && (last_snapshot > Some(end) && checkpointed.is_replicated
@@ -252,12 +251,15 @@ fn warn_without_manifest(dir: &Path) {
 /// [`RecoveredLog::reread_bytes`] and [`RecoveredLog::is_sealed`].
 fn open_active(
     loader: &SegmentLoader<'_>,
+    checkpointed: &Checkpointed<'_>,
     base: i64,
-    is_clean: bool,
     segments: &mut Vec<Arc<Segment>>,
     epochs: &mut LeaderEpochs,
 ) -> Result<(i64, ProducerStates, u64, bool), StorageError> {
+    let is_clean = checkpointed.clean && !checkpointed.is_unlisted(base, loader.manifest);
     let trusted = if loader.epoch_rebuild.is_none() && is_clean { loader.open_trusted(base)? } else { None };
+    // A copy of the directory from before the shutdown can have all records, but not the index entries that were in memory.
+    let trusted = trusted.filter(|(segment, _)| !checkpointed.expects_manifest || loader.manifest.has_size_of(segment));
     let Some((segment, end)) = trusted else {
         let recovered = recover_active(loader, base, segments, epochs)?;
         segments.push(Arc::new(recovered.segment));
