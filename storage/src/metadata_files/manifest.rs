@@ -17,7 +17,7 @@ use crate::file_io::{read_file, write_file, write_unflushed};
 use crate::segment::{Segment, file_name};
 use crate::{Deletion, removal};
 
-const FILE: &str = "segment-manifest";
+pub(crate) const FILE: &str = "segment-manifest";
 const CHECKSUM_DIGITS: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

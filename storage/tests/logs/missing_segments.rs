@@ -164,6 +164,19 @@ fn replica_that_may_lack_its_last_segment_counts_as_truncated() {
 }
 
 #[test]
+fn replica_without_segments_counts_as_truncated_if_the_evidence_is_damaged() {
+    for [damaged, lost] in [[MANIFEST, EPOCHS], [EPOCHS, MANIFEST]] {
+        let disk = populate(0);
+        storage::file_io::write_file(&disk, Path::new(damaged), b"damaged").unwrap();
+        let lost = [lost, "/data/recovery-point-offset-checkpoint", "/data/.kafka_cleanshutdown"].map(PathBuf::from);
+        lost.into_iter().chain((0..SEGMENTS).map(segment)).for_each(|path| disk.remove_file(&path).unwrap());
+        let dir = open_dir(&disk);
+        assert_eq!(open(&dir, true).unwrap().log_end_offset(), 0);
+        assert!(dir.was_truncated(&partition(0)), "{damaged}");
+    }
+}
+
+#[test]
 fn new_replica_that_starts_late_opens_after_a_crash() {
     let disk = SimDisk::default();
     open(&open_dir(&disk), true).unwrap().reset_to(396).unwrap();

@@ -26,7 +26,7 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::file_io::remove_file;
-use crate::metadata_files::leader_epochs::LeaderEpochs;
+use crate::metadata_files::leader_epochs::{self, LeaderEpochs};
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::{copied_gaps, deletion_marker};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
@@ -79,8 +79,8 @@ impl Checkpointed<'_> {
             && producers.load(disk, &path)?)
     }
 
-    /// Checks that a log without segments had no records.
-    fn check_empty(&self, dir: &Path, epochs: Option<&LeaderEpochs>) -> Result<(), StorageError> {
+    /// Checks that a log without segments had no records. `is_unclear` says that a file which would show them is damaged.
+    fn check_empty(&self, dir: &Path, epochs: Option<&LeaderEpochs>, is_unclear: bool) -> Result<(), StorageError> {
         // The epochs are saved after the first segment is created, and cleared before the last one is removed. Earlier
         // releases cleared them afterwards, when they reset a follower's log.
         let had_epochs = epochs.is_some_and(|epochs| epochs.starts_before(i64::MAX));
@@ -88,7 +88,7 @@ impl Checkpointed<'_> {
             let reason = "its segments are missing".to_owned();
             return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
-        if had_epochs {
+        if had_epochs || is_unclear && self.is_replicated {
             (self.before_truncation)();
         }
         Ok(())
@@ -159,12 +159,15 @@ pub(crate) fn open(
     let Some(names) = list_durably(disk, dir, checkpointed.clean)? else { return Ok(empty_log(false)) };
     let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
     let last_snapshot = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).max();
+    let [has_manifest, has_epochs] =
+        [manifest::FILE, leader_epochs::FILE].map(|file| names.iter().any(|(name, _)| name == file));
     let bases = segment_bases(disk, dir, names)?;
     let manifest = &Manifest::read(disk, dir)?;
     manifest.check_bases(dir, &bases)?;
     let stored_epochs = LeaderEpochs::open(disk, dir)?;
     let (Some(first), Some(active)) = (bases.first().copied(), bases.last()) else {
-        checkpointed.check_empty(dir, stored_epochs.as_ref())?;
+        // An intact manifest would have failed the check above.
+        checkpointed.check_empty(dir, stored_epochs.as_ref(), has_manifest || has_epochs && stored_epochs.is_none())?;
         return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, stored_epochs)?, ..empty_log(true) });
     };
     checkpointed.check_start(disk, dir, first, manifest)?;
