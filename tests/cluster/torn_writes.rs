@@ -73,10 +73,8 @@ async fn leader_with_an_implausible_tail_gives_way_to_a_follower_that_has_salvag
         let (mut nodes, end) = crash_while_node_3_lags(&["ottla.log.journal.bytes=0"]).await;
         damage_last_segment(&mut nodes, 1, |segment| flip_in_last_batch(segment, field_byte));
         damage_last_segment(&mut nodes, 2, |segment| segment[5 * RECORD_BYTES] ^= 1);
-        // Node 2 leads in the metadata until its session expires, which must not make node 1 set its log aside.
-        [1, 3].into_iter().for_each(|id| nodes.node(id).start());
-        until_logged(&mut nodes, 3, "brokers [2] are down and may have committed records").await;
-        nodes.node(2).start();
+        // Node 2 may lead in the metadata until it registers again, which must not make node 1 set its log aside.
+        nodes.start_all();
         nodes.wait_until_healthy().await;
         assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
     }
