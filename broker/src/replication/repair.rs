@@ -103,8 +103,8 @@ fn blocks_trusted_replica(cluster: &Cluster, key: PartitionKey, state: &Partitio
     stuck.into_iter().flatten().any(|id| state.is_trusted(id) && cluster.image().is_active(id))
 }
 
-/// Whether a follower has an intact copy of this leader's implausible tail. It can never join the ISR, but it wins an election,
-/// for which all replicas must be running.
+/// Whether a follower has records in place of this leader's implausible tail. That follower cannot join the ISR, but it wins an
+/// election, for which all replicas must be running.
 fn has_successor_with_tail(cluster: &Cluster, key: PartitionKey, state: &PartitionState) -> bool {
     cluster.partitions().get_open(key.0, key.1).is_some_and(|partition| partition.is_tail_salvaged())
         && state.replicas.iter().all(|id| cluster.image().is_active(*id))

@@ -146,6 +146,7 @@ impl Manifest {
         Err(StorageError::Corrupt { path: dir.join(file_name(base, ".log")), position: size_bytes, reason })
     }
 
+    /// Whether the segment is listed with its current size, as it is after a clean shutdown.
     pub(crate) fn has_size_of(&self, segment: &Segment) -> bool {
         self.entry(segment.base_offset()).is_some_and(|entry| entry.size_bytes == segment.size())
     }

@@ -80,7 +80,7 @@ fn without_a_reboot_neither_a_hole_nor_a_damaged_last_batch_is_a_torn_write() {
 }
 
 #[test]
-fn whole_last_batch_that_overlaps_its_predecessor_is_never_a_torn_write() {
+fn whole_last_batch_that_overlaps_its_predecessor_is_damage() {
     for (number, mask) in [(BATCHES - 2, 0x40), (BATCHES - 1, 1)] {
         let disk = crash(&[b'v'; 100], true, |bytes, batch| bytes[number * batch + 7] ^= mask);
         assert_corrupt(&disk, &format!("batch {number}"));
