@@ -177,6 +177,23 @@ fn replica_without_segments_counts_as_truncated_if_the_evidence_is_damaged() {
 }
 
 #[test]
+fn replica_whose_directory_is_emptied_before_the_first_checkpoint_counts_as_truncated() {
+    for seed in 0..20 {
+        let disk = SimDisk::default();
+        let log = open(&open_dir(&disk), true).unwrap();
+        append(&log);
+        log.flush().unwrap();
+        drop(log);
+        disk.restart(&mut Rng::with_seed(seed));
+        let path = Path::new("/data/orders-0");
+        disk.list(path).unwrap().iter().for_each(|(name, _)| disk.remove_file(&path.join(name)).unwrap());
+        let dir = open_dir(&disk);
+        assert_eq!(open(&dir, true).unwrap().log_end_offset(), 0);
+        assert!(dir.was_truncated(&partition(0)), "seed {seed}");
+    }
+}
+
+#[test]
 fn new_replica_that_starts_late_opens_after_a_crash() {
     let disk = SimDisk::default();
     open(&open_dir(&disk), true).unwrap().reset_to(396).unwrap();

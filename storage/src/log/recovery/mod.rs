@@ -88,7 +88,9 @@ impl Checkpointed<'_> {
             let reason = "its segments are missing".to_owned();
             return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
-        if had_epochs || is_unclear && self.is_replicated {
+        // The checksum of no epochs is 0. The inventory may describe an earlier log, so it only casts doubt.
+        let has_recorded_epochs = self.epochs_checksum.is_some_and(|checksum| checksum != 0);
+        if self.is_replicated && (had_epochs || has_recorded_epochs || is_unclear) {
             (self.before_truncation)();
         }
         Ok(())
