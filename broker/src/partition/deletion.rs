@@ -74,16 +74,17 @@ impl Partition {
         log.delete_segments_below(end_offset)
     }
 
-    /// Removes the segments below `end_offset` that exceed the limits of `config`, and returns their number.
+    /// Removes the segments below `end_offset` that exceed the limits of `config`, and returns their number. Finding them
+    /// waits for the log's writer, so `end_offset` is asked only afterwards.
     pub(super) fn trim_expired(
         &self,
         config: &LogConfig,
-        end_offset: i64,
+        end_offset: impl FnOnce() -> i64,
         now_ms: i64,
         trim: Trim,
     ) -> Result<usize, StorageError> {
         let log = self.log();
-        let below = log.expired_end_offset(config, now_ms).min(end_offset);
+        let below = log.expired_end_offset(config, now_ms).min(end_offset());
         self.permit_trim(log, below, trim)?;
         log.apply_retention_below(config, below, now_ms)
     }

@@ -28,21 +28,17 @@ impl Partition {
         }
         let (retention_ms, retention_bytes) = (expiry_ms.and(retention.age_ms), retention.size_bytes);
         let config = LogConfig { retention_ms, retention_bytes, delete: true, ..LogConfig::clone(&log.config()) };
-        self.trim_expired(&config, self.evictable_end_offset(), now_ms, Trim::Eviction)
+        self.trim_expired(&config, || self.evictable_end_offset(), now_ms, Trim::Eviction)
     }
 
     /// Applies the topic's retention to the records below `end_offset`. Blocks on the disk.
     pub(super) fn apply_retention_below(&self, end_offset: i64) -> Result<usize, StorageError> {
         let (topic, expiry_ms) = (self.log().config(), self.expire_producers());
         let (age_ms, retention_bytes) = self.agreed_retention(&topic);
-        let config = LogConfig {
-            delete: topic.delete && self.is_leader(),
-            retention_ms: expiry_ms.and(age_ms),
-            retention_bytes,
-            ..LogConfig::clone(&topic)
-        };
-        let trim = Trim::Retention { kept_from: end_offset };
-        let segments = self.trim_expired(&config, end_offset, expiry_ms.unwrap_or_else(wall_ms), trim);
+        let (may_delete, retention_ms) = (|| self.log().config().delete && self.is_leader(), expiry_ms.and(age_ms));
+        let config = LogConfig { delete: may_delete(), retention_ms, retention_bytes, ..LogConfig::clone(&topic) };
+        let (limit, trim) = (|| if may_delete() { end_offset } else { 0 }, Trim::Retention { kept_from: end_offset });
+        let segments = self.trim_expired(&config, limit, expiry_ms.unwrap_or_else(wall_ms), trim);
         // The log start offset may have moved even after a failure.
         if !matches!(segments, Ok(0)) {
             self.feeds.notify(self.key());

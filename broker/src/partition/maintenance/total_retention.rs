@@ -198,6 +198,11 @@ impl TotalRetention {
             let delete_counts = select_oldest(&candidates, excess_bytes.saturating_sub(freed_bytes));
             for ((partition, segments), delete_counts) in partitions.iter().zip(&mut candidates).zip(delete_counts) {
                 let Some(last) = delete_counts.checked_sub(1) else { continue };
+                // While the earlier logs were trimmed, a setting or a check of tiered storage may have protected this one.
+                if deletable(partition).last().is_none_or(|now| now.end_offset < segments[last].end_offset) {
+                    segments.clear();
+                    continue;
+                }
                 let trim = if partition.is_tiering_enabled() { Trim::Eviction } else { Trim::TotalSize };
                 let trimmed = partition.trim_segments(segments[last].end_offset, trim);
                 // The log start offset may have moved even after a failure.

@@ -76,8 +76,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "follower-applies-retention",
         file: "broker/src/partition/maintenance/retention.rs",
-        find: "topic.delete && self.is_leader()",
-        replace: "topic.delete",
+        find: "config().delete && self.is_leader()",
+        replace: "config().delete",
         package: "ottla",
         target: "cluster",
         test: "clocks::follower_leaves_retention_to_the_leader",

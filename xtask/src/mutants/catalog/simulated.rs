@@ -22,8 +22,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "follower-applies-retention",
         file: "broker/src/partition/maintenance/retention.rs",
-        find: "topic.delete && self.is_leader()",
-        replace: "topic.delete && (self.is_leader() || MUTATED)",
+        find: "config().delete && self.is_leader()",
+        replace: "config().delete && (self.is_leader() || MUTATED)",
     },
     SimulatedMutant {
         name: "own-retention-default-applies",
