@@ -66,6 +66,22 @@ impl Scrubber {
         });
     }
 
+    /// Runs a step of the startup, and meanwhile repairs entries that a follower needs. A new leader may need that follower to
+    /// commit anything.
+    pub(crate) async fn assist<T>(&self, step: impl Future<Output = T>) -> T {
+        let repairs = async {
+            loop {
+                self.handles.wal.unreadable().reported().await;
+                self.check_files().await;
+                sleep(PAUSE_AFTER_FAILED_READ).await;
+            }
+        };
+        tokio::select! {
+            result = step => result,
+            never = repairs => never,
+        }
+    }
+
     /// Runs a last pass, so that the next start finds intact files.
     pub(crate) async fn finish(&self) {
         let mut is_active = self.is_active.lock().await;
@@ -101,6 +117,11 @@ impl Scrubber {
                 return true;
             }
         }
+        self.check_files().await
+    }
+
+    /// Repairs the log and the snapshot if necessary. Returns whether they were intact.
+    async fn check_files(&self) -> bool {
         let log_damage = self.handles.wal.verify().await.err().and_then(describe_damage);
         let snapshot_damage = self.verify_snapshot().await.err().and_then(describe_damage);
         let Some(cause) = log_damage.as_ref().or(snapshot_damage.as_ref()) else { return true };

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -546,6 +547,38 @@ async fn cluster_with_snapshots() -> Cluster {
     };
     with_timeout(purged, "the wait for snapshots").await;
     cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn starting_leader_that_cannot_read_entries_for_its_only_follower_sends_a_snapshot() {
+    let mut cluster = Cluster::new(1..=3);
+    cluster.snapshot_interval_entries = 50;
+    cluster.start(1..=3).await;
+    cluster.stop(3).await;
+    // A start reads only a few of the entries that a snapshot covers, and this is not one of them.
+    while cluster.nodes[&1].applied_index() < 40 {
+        propose(&cluster.nodes[&1], "often").await;
+    }
+    propose(&cluster.nodes[&1], "damaged").await;
+    let snapshot_written = async {
+        while snapshots(&cluster.path(1)).is_empty() {
+            propose(&cluster.nodes[&1], "often").await;
+        }
+    };
+    with_timeout(snapshot_written, "the wait for a snapshot").await;
+    cluster.stop_all().await;
+
+    // A node calls its peers once it has checked its log.
+    let (peer, leader) = (bind(cluster.ports[&2]), tokio::spawn(Quorum::start(cluster.config(1))));
+    peer.set_nonblocking(true).unwrap();
+    with_timeout(tokio::net::TcpListener::from_std(peer).unwrap().accept(), "a call of node 1").await.unwrap();
+    let path = cluster.path(1).join(raft::METADATA_DIR).join("wal-00000000000000000000.log");
+    let position = std::fs::read(&path).unwrap().windows(7).position(|bytes| bytes == b"damaged").unwrap();
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", position as u64).unwrap();
+    cluster.start([3]).await;
+    cluster.nodes.insert(1, with_timeout(leader, "the start of the leader").await.unwrap().unwrap());
+    assert!(has_config(&cluster.await_same_image().await, "damaged"));
+    cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
