@@ -128,6 +128,11 @@ pub fn replace_file(
     disk.sync_dir(parent(path))
 }
 
+/// A checksum of the identity that the file system gave the file, which a copy does not keep.
+pub(crate) fn identity_checksum(file: &dyn DiskFile) -> u32 {
+    crc32c::crc32c(file.identity().unwrap_or_default().as_bytes())
+}
+
 /// Replaces a file by a copy if it has other hard links, so that it can be changed.
 pub(crate) fn unshare(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     if !disk.is_shared(path) {

@@ -20,6 +20,7 @@ const TOPIC: &str = "kept";
 /// The record size, chosen so that three records fill a segment.
 const RECORD_BYTES: usize = 300_000;
 const RECORDS: usize = 8;
+const INVENTORY: &str = "ottla-partition-inventory";
 
 /// Three brokers and one partition with these replicas.
 async fn start_with_partition(replicas: &[i32]) -> TestCluster {
@@ -63,12 +64,18 @@ fn snapshot(nodes: &TestCluster, id: i32, to: &Path) {
     assert!(copied.success());
 }
 
-/// Restores the partition directory from the copy at `from`, and removes the checkpoints and the partition inventory,
+/// Restores the partition directory from the copy at `from`, and removes the checkpoints and the inventory's entries,
 /// which would reveal the rollback.
 fn roll_back(nodes: &TestCluster, id: i32, from: &Path) {
     fs::remove_dir_all(partition_dir(nodes, id)).unwrap();
     assert!(Command::new("cp").arg("-a").args([from, &partition_dir(nodes, id)]).status().unwrap().success());
-    for name in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint", "ottla-partition-inventory"] {
+    remove_checkpoints(nodes, id);
+    let inventory = nodes.data_dirs()[&id].join(INVENTORY);
+    fs::write(&inventory, fs::read_to_string(&inventory).unwrap().split_inclusive('\n').next().unwrap()).unwrap();
+}
+
+fn remove_checkpoints(nodes: &TestCluster, id: i32) {
+    for name in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
         let path = nodes.data_dirs()[&id].join(name);
         assert!(fs::remove_file(&path).is_ok() || !path.exists());
     }
@@ -143,6 +150,22 @@ async fn undetectable_rollback_is_repaired_from_a_replica_that_rejoins_late() {
         .await;
     nodes.restart_all();
     nodes.up[&2].await_line(&["not truncating", "the leader lacks records"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_lost_its_directory_and_the_inventory_is_not_elected() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    nodes.stop(3);
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2).await;
+    let records = produce(&nodes, 2).await;
+    [1, 2].into_iter().for_each(|id| nodes.kill(id));
+    fs::remove_dir_all(partition_dir(&nodes, 1)).unwrap();
+    fs::remove_file(nodes.data_dirs()[&1].join(INVENTORY)).unwrap();
+    remove_checkpoints(&nodes, 1);
+    nodes.restart_some(&[1, 3]);
+    nodes.up[&1].await_line(&["no leader can be elected safely"]);
+    nodes.restart_all();
     assert_healed(nodes, records).await;
 }
 

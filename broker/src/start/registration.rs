@@ -83,8 +83,8 @@ pub(super) async fn register(
             Ok(epoch) => {
                 if is_stale {
                     warn!(
-                        "the data directory is an older copy, or the broker was killed during shutdown; missing \
-                         records will be fetched from other brokers"
+                        "the data directory is an older copy, or has lost files, or the broker was killed during shutdown; \
+                         missing records will be fetched from other brokers"
                     );
                 }
                 if reports_by_partition {

@@ -206,18 +206,6 @@ impl LogDir {
         Ok(())
     }
 
-    /// Returns the broker incarnations that may have used this directory last, as stored by [`LogDir::record_incarnations`];
-    /// empty if none were stored, or if the directory is a file-level copy. If the cluster knows a later incarnation, the
-    /// directory is a stale copy that lacks newer writes.
-    pub fn incarnations(&self) -> Result<Vec<Uuid>, StorageError> {
-        incarnations::read(&*self.shared.disk, &self.path)
-    }
-
-    /// Durably stores the incarnation IDs for [`LogDir::incarnations`].
-    pub fn record_incarnations(&self, incarnations: &[Uuid]) -> Result<(), StorageError> {
-        incarnations::write(&*self.shared.disk, &self.path, incarnations)
-    }
-
     /// Returns the directory's state, which tells whether it accepts writes.
     pub fn state(&self) -> &LogDirState {
         &self.shared.state

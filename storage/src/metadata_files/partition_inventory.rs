@@ -8,8 +8,12 @@
 //! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
 //! Only a replica's first line is flushed with its first records, because a replica that has lost its directory unnoticed would
 //! vouch for an empty log in an election.
+//!
+//! The first line is a checksum of the file's identity, so that a lost or replaced inventory can be told from one with few
+//! entries (`log_dir/incarnations.rs`). Earlier releases skip that line.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -17,9 +21,9 @@ use protocol::Uuid;
 use tracing::debug;
 
 use super::checkpoint::Checkpoints;
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::file_io::{read_file, remove_file, write_file};
+use crate::file_io::{identity_checksum, read_file, remove_file, replace_file};
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 
@@ -48,6 +52,8 @@ pub(crate) struct Inventory {
 struct InventoryState {
     entries: BTreeMap<TopicPartition, InventoryEntry>,
     is_saved: bool,
+    /// Whether the file is one that [`Inventory::save`] has written, and not a copy.
+    is_original: bool,
     change_count: u64,
     /// Whether an append has failed since the file was last rewritten.
     lacks_lines: bool,
@@ -59,9 +65,21 @@ impl Inventory {
         let path = dir.join(FILE);
         let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
         let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
-        let is_saved = render(&entries).as_bytes() == content;
-        let state = Mutex::new(InventoryState { entries, is_saved, change_count: 0, lacks_lines: false });
+        let file = if content.is_empty() { None } else { disk.open(&path, false).ok() };
+        let lines = file.and_then(|file| content.strip_prefix(identity_line(&*file).as_bytes()));
+        let (is_saved, is_original) = (render(&entries).as_bytes() == lines.unwrap_or(&content), lines.is_some());
+        let state = Mutex::new(InventoryState { entries, is_saved, is_original, change_count: 0, lacks_lines: false });
         Ok(Inventory { path, state, flushed_changes: Mutex::default() })
+    }
+
+    pub(crate) fn is_original(&self) -> bool {
+        lock(&self.state).is_original
+    }
+
+    /// Rewrites the file durably, which makes it an original.
+    pub(crate) fn rewrite(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
+        lock(&self.state).is_saved = false;
+        self.save(disk, checkpoints)
     }
 
     /// Durably removes the file, if there is one.
@@ -139,11 +157,19 @@ impl Inventory {
         if !state.is_saved {
             state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_have_entry(partition));
             let text = render(&state.entries);
-            write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
-            (state.is_saved, state.lacks_lines) = (true, false);
+            replace_file(disk, &self.path, |out| {
+                let first_line = identity_line(out.get_ref().file());
+                write!(out, "{first_line}{text}")
+            })
+            .map_err(StorageError::io("write", &self.path))?;
+            (state.is_saved, state.is_original, state.lacks_lines) = (true, true, false);
         }
         Ok(())
     }
+}
+
+fn identity_line(file: &dyn DiskFile) -> String {
+    format!("{}\n", identity_checksum(file))
 }
 
 fn render(entries: &BTreeMap<TopicPartition, InventoryEntry>) -> String {

@@ -263,3 +263,22 @@ fn copy_of_a_directory_does_not_claim_the_incarnations_of_the_original() {
     assert!((0..10_000).find(is_new_file).is_some());
     assert_eq!(open(original.path()).incarnations().unwrap(), incarnations);
 }
+
+#[test]
+fn directory_whose_inventory_is_lost_or_replaced_does_not_claim_its_incarnations() {
+    let (root, incarnations) = (tempdir(), [topic_id(7)]);
+    let open = || LogDir::open(std::sync::Arc::new(storage::OsDisk), root.path(), Default::default()).unwrap();
+    let path = root.path().join("ottla-partition-inventory");
+    for is_replaced in [false, true] {
+        open().record_incarnations(&incarnations).unwrap();
+        assert_eq!(open().incarnations().unwrap(), incarnations);
+        let content = fs::read(&path).unwrap();
+        // On a file system with coarse birth times, the copy must not be born in the same tick.
+        let is_noticed = |_: &u32| {
+            let _ = fs::remove_file(&path);
+            is_replaced.then(|| fs::write(&path, &content).unwrap());
+            open().incarnations().unwrap() == [protocol::Uuid::ZERO]
+        };
+        assert!((0..10_000).find(is_noticed).is_some());
+    }
+}

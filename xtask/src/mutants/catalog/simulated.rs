@@ -105,9 +105,9 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     },
     SimulatedMutant {
         name: "copied-disk-trusted",
-        file: "storage/src/log_dir/incarnations.rs",
-        find: "    {\n        return Ok(Vec::new());",
-        replace: "    && !MUTATED {\n        return Ok(Vec::new());",
+        file: "storage/src/file_io.rs",
+        find: "file.identity().unwrap_or_default()",
+        replace: "file.identity().filter(|_| !MUTATED).unwrap_or_default()",
     },
     SimulatedMutant {
         name: "misdirected-connection-kept",
