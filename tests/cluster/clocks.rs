@@ -236,3 +236,55 @@ async fn follower_applies_a_total_limit_that_most_replicas_have() {
     nodes.wait_until("the follower deletes its oldest segment", is_trimmed).await;
     assert!(has_first_segment(&nodes, 1, TOPIC));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_that_starts_with_a_stopped_clock_and_one_peer_dates_nothing_in_the_past() {
+    let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["log.message.timestamp.type=LogAppendTime"]].concat());
+    one_partition::start(&mut nodes).await;
+    commit_offsets(&mut nodes).await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |_, isr| isr.len() == 2).await;
+    [2, 1].into_iter().for_each(|id| nodes.node(id).kill());
+    // Ten days pass, but not for node 1.
+    let clock = ShiftedClock::build(nodes.root(), 10);
+    [2, 3].into_iter().for_each(|id| nodes.node(id).preload = Some(clock.library.clone()));
+    [1, 2].into_iter().for_each(|id| nodes.node(id).start());
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    until_logged(&mut nodes, 1, "days behind").await;
+    let end = produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
+    commit_offsets(&mut nodes).await;
+
+    nodes.node(1).stop();
+    nodes.node(1).preload = Some(clock.library.clone());
+    [3, 1].into_iter().for_each(|id| nodes.node(id).start());
+    nodes.wait_until_healthy().await;
+    run(&mut nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
+    let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
+    assert_eq!(records.len() as i64, end);
+    assert!(records.iter().all(|record| record.timestamp_ms > now_ms() + 9 * 86_400_000), "{records:?}");
+    await_retention_checks(&mut nodes, "probe", 1).await;
+    assert_offsets_are_kept(&nodes).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn single_node_whose_clock_jumps_back_dates_nothing_in_the_past() {
+    let settings = [&SETTINGS[..], &["log.message.timestamp.type=LogAppendTime"]].concat();
+    let mut nodes = Supervisor::new(1, test_support::binary_under_test::ottla_path().as_ref(), &settings);
+    let clock = ShiftedClock::build(nodes.root(), 0);
+    nodes.node(1).preload = Some(clock.library.clone());
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    run(&mut nodes, &format!("kafka-topics --create --topic {TOPIC} --partitions 1")).await;
+    clock.set_days_ahead(-10);
+    produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
+    commit_offsets(&mut nodes).await;
+    until_logged(&mut nodes, 1, "the system clock jumped back").await;
+    let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
+    assert!(records.len() == 5 && records.iter().all(|record| record.timestamp_ms.abs_diff(now_ms()) < 600_000));
+
+    clock.set_days_ahead(0);
+    nodes.node(1).stop();
+    nodes.node(1).start();
+    nodes.wait_until_healthy().await;
+    assert_offsets_are_kept(&nodes).await.unwrap();
+}

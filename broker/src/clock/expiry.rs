@@ -7,10 +7,10 @@ use coordinators::coordinator_trait::Now;
 use tracing::warn;
 
 use super::majority::{Comparison, Offsets};
-use super::{Clock, set_cluster_time, system_ms};
+use super::{Clock, set_cluster_time, set_other_time, system_ms};
 
-/// The largest forward jump of the wall clock between two readings that is trusted immediately.
-const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
+/// The largest jump of the wall clock between two readings that is trusted immediately.
+pub(super) const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
 /// How long a jump above `TRUSTED_JUMP_MAX_MS` must persist before data expires by the new time. The delay lets an
 /// operator correct the clock, also when all nodes share it.
 const JUMP_CONFIRMATION_MS: u64 = 60 * 60 * 1000;
@@ -36,12 +36,13 @@ struct State {
 impl ExpiryClock {
     /// The clock of a node without peers, which has to assume that its system clock was correct at startup.
     pub(crate) fn new(clock: Clock) -> ExpiryClock {
-        let state = State {
+        let mut state = State {
             jumps: JumpGuard::new(clock.now()),
             peer_origins_ms: Some(Vec::new()),
             was_wrong: false,
             last_write_ms: i64::MIN,
         };
+        state.observe(clock.now(), Some(Comparison::Agrees { behind_ms: 0 }));
         ExpiryClock { clock, state: Mutex::new(state) }
     }
 
@@ -49,8 +50,9 @@ impl ExpiryClock {
     pub(crate) fn now_ms(&self) -> Option<i64> {
         let mut state = self.state();
         let (now, system_ms) = (self.clock.now(), system_ms());
-        let is_steady = state.jumps.is_trusted(now);
-        match state.offsets(system_ms, now.monotonic_ms)?.compare() {
+        let comparison = state.offsets(system_ms, now.monotonic_ms).map(|offsets| offsets.compare());
+        let is_steady = state.observe(now, comparison);
+        match comparison? {
             Comparison::Agrees { behind_ms } if is_steady => Some(now.wall_ms.min(system_ms - behind_ms)),
             _ => None,
         }
@@ -60,6 +62,7 @@ impl ExpiryClock {
     pub(crate) fn await_peers(&self, last_write_ms: Option<i64>) {
         let mut state = self.state();
         (state.peer_origins_ms, state.last_write_ms) = (None, last_write_ms.unwrap_or(i64::MIN));
+        state.jumps.is_confirmed = false;
     }
 
     /// Records the current time of each other node, and corrects [`super::wall_ms`] if the majority contradicts it.
@@ -85,6 +88,7 @@ impl ExpiryClock {
         if is_first && (correction_ms.is_some() || system_ms < state.last_write_ms) {
             state.jumps = JumpGuard::new(self.clock.now());
         }
+        state.observe(self.clock.now(), Some(comparison));
         comparison
     }
 
@@ -92,40 +96,58 @@ impl ExpiryClock {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the wall clock has jumped forward, and the jump is not trusted yet.
+    /// Whether the wall clock has jumped, and the jump is not trusted yet.
     pub(crate) fn has_jumped(&self) -> bool {
         !self.state().jumps.is_trusted(self.clock.now())
     }
 }
 
 impl State {
+    /// Returns whether the clock is steady. Timestamps stay at the last time that a majority has confirmed, or before any
+    /// has, at the latest time of any node.
+    fn observe(&mut self, now: Now, comparison: Option<Comparison>) -> bool {
+        let is_steady = self.jumps.is_trusted(now);
+        self.jumps.is_confirmed |= matches!(comparison, Some(Comparison::Agrees { .. }));
+        let origin_ms = match self.jumps.is_confirmed {
+            true => Some(self.jumps.wall_offset_ms),
+            false => self.peer_origins_ms.iter().flatten().flatten().max().copied(),
+        };
+        set_other_time(origin_ms.map(|origin_ms| origin_ms.saturating_add_unsigned(now.monotonic_ms)));
+        is_steady
+    }
+
     fn offsets(&self, system_ms: i64, monotonic_ms: u64) -> Option<Offsets> {
         let origins_ms = self.peer_origins_ms.as_ref()?.iter();
         Some(Offsets::new(system_ms, origins_ms.map(|ms| Some((*ms)?.saturating_add_unsigned(monotonic_ms)))))
     }
 }
 
-/// Detects forward jumps of the wall clock, which could delete all data at once.
+/// Detects jumps of the wall clock. One forward could delete all data at once, and one back could date new data as expired.
 #[derive(Debug)]
 struct JumpGuard {
     /// Wall-clock time minus monotonic time, as of the last trusted reading. A change in this difference is a jump.
     wall_offset_ms: i64,
     /// The monotonic time at which a jump that is waiting to be trusted was first seen.
     untrusted_since_ms: Option<u64>,
+    /// Whether a majority has agreed with the clock. Until then, a jump back counts as a correction.
+    is_confirmed: bool,
 }
 
 impl JumpGuard {
     fn new(now: Now) -> JumpGuard {
-        JumpGuard { wall_offset_ms: now.wall_ms.saturating_sub_unsigned(now.monotonic_ms), untrusted_since_ms: None }
+        let wall_offset_ms = now.wall_ms.saturating_sub_unsigned(now.monotonic_ms);
+        JumpGuard { wall_offset_ms, untrusted_since_ms: None, is_confirmed: false }
     }
 
     fn is_trusted(&mut self, now: Now) -> bool {
-        let current = JumpGuard::new(now);
-        if current.wall_offset_ms.saturating_sub(self.wall_offset_ms) > TRUSTED_JUMP_MAX_MS {
+        let current = JumpGuard { is_confirmed: self.is_confirmed, ..JumpGuard::new(now) };
+        let jump_ms = current.wall_offset_ms.saturating_sub(self.wall_offset_ms);
+        if jump_ms > TRUSTED_JUMP_MAX_MS || self.is_confirmed && jump_ms < -TRUSTED_JUMP_MAX_MS {
             let since_ms = *self.untrusted_since_ms.get_or_insert_with(|| {
                 warn!(
-                    "the system clock jumped forward; time-based retention is paused for an hour; correct the clock \
-                     if it is wrong"
+                    "the system clock jumped {}; time-based retention is paused for an hour; correct the clock if it \
+                     is wrong",
+                    if jump_ms > 0 { "forward" } else { "back" }
                 );
                 now.monotonic_ms
             });
@@ -157,6 +179,11 @@ mod tests {
         assert!(!is_trusted(5000, DAY_MS) && !is_trusted(4999 + JUMP_CONFIRMATION_MS, DAY_MS));
         assert!(is_trusted(5000 + JUMP_CONFIRMATION_MS, DAY_MS), "the jump is trusted after an hour");
         assert!(is_trusted(6000 + JUMP_CONFIRMATION_MS, 0), "a backward jump cannot expire data early");
+
+        guard.is_confirmed = true;
+        let start_ms = 2 * JUMP_CONFIRMATION_MS;
+        assert!(!guard.is_trusted(now(start_ms, -DAY_MS)), "a confirmed clock may have been right");
+        assert!(guard.is_trusted(now(start_ms + JUMP_CONFIRMATION_MS, -DAY_MS)));
     }
 
     #[test]

@@ -19,6 +19,8 @@ const UNKNOWN: i64 = i64::MIN;
 static CLUSTER_ORIGIN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 /// Whether a majority contradicts the system clock.
 static IS_OVERRULED: AtomicBool = AtomicBool::new(false);
+/// Like [`CLUSTER_ORIGIN_MS`], for a time that may be right although the clock is far behind it.
+static STAMP_ORIGIN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
 
 /// A clock whose monotonic time starts near zero at broker startup. Deadlines use monotonic time; only stored
@@ -47,9 +49,8 @@ impl Clock {
     }
 }
 
-/// Milliseconds since 1970-01-01 UTC, for timestamps. If most nodes contradict the system clock, or it has gone back, this is
-/// the cluster's time: other nodes would expire whatever this one stamped with a time in the past. To delete by time, use
-/// [`ExpiryClock`].
+/// Milliseconds since 1970-01-01 UTC. If most nodes contradict the system clock, or it has gone back, this is the cluster's
+/// time. To date what can expire, use [`stamp_ms`], and to delete by time, [`ExpiryClock`].
 pub(crate) fn wall_ms() -> i64 {
     let (system_ms, origin_ms) = (system_ms(), CLUSTER_ORIGIN_MS.load(Ordering::Relaxed));
     if origin_ms == UNKNOWN {
@@ -58,6 +59,14 @@ pub(crate) fn wall_ms() -> i64 {
     let cluster_ms = origin_ms.saturating_add(ORIGIN.elapsed().as_millis() as i64);
     let has_gone_back = system_ms < cluster_ms.saturating_sub_unsigned(majority::CORRECTION_MIN_MS);
     if has_gone_back || IS_OVERRULED.load(Ordering::Relaxed) { cluster_ms } else { system_ms }
+}
+
+/// The time with which records and offsets are dated. While it is unclear which of two times is right, this is the later one,
+/// because whatever is dated in the past would expire early.
+pub(crate) fn stamp_ms() -> i64 {
+    let wall_ms = wall_ms();
+    let other_ms = STAMP_ORIGIN_MS.load(Ordering::Relaxed).saturating_add(ORIGIN.elapsed().as_millis() as i64);
+    if other_ms.saturating_sub(wall_ms) > expiry::TRUSTED_JUMP_MAX_MS { other_ms } else { wall_ms }
 }
 
 /// The system clock; 0 if it is set before 1970.
@@ -69,7 +78,16 @@ fn system_ms() -> i64 {
 fn set_cluster_time(now_ms: i64, overrules_system_clock: bool) {
     CLUSTER_ORIGIN_MS.store(now_ms.saturating_sub(ORIGIN.elapsed().as_millis() as i64), Ordering::Relaxed);
     IS_OVERRULED.store(overrules_system_clock, Ordering::Relaxed);
-    storage::replace_clock(wall_ms);
+    storage::replace_clock(stamp_ms);
+}
+
+/// Records the other time that [`stamp_ms`] considers.
+fn set_other_time(now_ms: Option<i64>) {
+    let origin_ms = now_ms.map_or(UNKNOWN, |now_ms| now_ms.saturating_sub(ORIGIN.elapsed().as_millis() as i64));
+    STAMP_ORIGIN_MS.store(origin_ms, Ordering::Relaxed);
+    if stamp_ms() > wall_ms() {
+        storage::replace_clock(stamp_ms);
+    }
 }
 
 /// Sleeps until `deadline`, or forever if there is none.

@@ -38,7 +38,7 @@ impl Cluster {
 
     /// Why nothing expires on this node, if its clock is not trusted.
     pub(crate) fn clock_problem(&self) -> Option<String> {
-        let jumped = || "its clock jumped forward less than an hour ago".to_owned();
+        let jumped = || "its clock jumped less than an hour ago".to_owned();
         lock(&self.clock_problem).clone().or_else(|| self.partitions().expiry_clock().has_jumped().then(jumped))
     }
 

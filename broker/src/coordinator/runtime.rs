@@ -22,7 +22,7 @@ use super::handle::{
 };
 use super::loading::{RECORDS_MAX_BYTES, RecordCodec, load};
 use super::pausable_clock::PausableClock;
-use crate::clock::Clock;
+use crate::clock::{Clock, stamp_ms};
 use crate::error::{AppendRejection, CoordinatorLoadError, append_failure};
 use crate::memory::StateAccount;
 use crate::partition::{DurabilityResult, Partition};
@@ -279,7 +279,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             () = sleep_until(self.clock, deadline_ms) => {
                 let (now, expiry_ms) = (self.clock.now(), self.partition.expiry_clock().now_ms());
                 self.machine.trust_wall_clock(expiry_ms.is_some() && !self.partition.is_retention_held());
-                let now = Now { wall_ms: expiry_ms.unwrap_or(now.wall_ms), ..now };
+                let now = Now { wall_ms: expiry_ms.unwrap_or_else(stamp_ms), ..now };
                 let output = self.machine.expire(self.machine_clock.machine_time(now));
                 self.apply_output(output);
             }
@@ -401,7 +401,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         if let Some(account) = self.account {
             self.machine.set_headroom(account.headroom());
         }
-        let output = self.machine.handle(self.machine_clock.machine_time(self.clock.now()), from, request);
+        let now = Now { monotonic_ms: self.clock.monotonic_ms(), wall_ms: stamp_ms() };
+        let output = self.machine.handle(self.machine_clock.machine_time(now), from, request);
         if let Some(account) = self.account.filter(|_| self.machine.take_memory_rejection()) {
             account.log_rejection();
         }
@@ -501,7 +502,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
     }
 
     fn batch(&self, records: &[(Bytes, Option<Bytes>)]) -> Bytes {
-        let now_ms = self.clock.now().wall_ms;
+        let now_ms = stamp_ms();
         let mut builder = BatchBuilder::new(0);
         if let Some((VerificationRequest { producer_id, epoch, sequence, .. }, _)) = self.transaction {
             builder = builder.producer(producer_id, epoch, sequence).transactional();

@@ -14,7 +14,7 @@ use super::flushing::flusher::{FlushReason, ReservedRound};
 use super::flushing::lone_producer::Sender;
 use super::replica::leader_state::CommitWaiter;
 use super::{DurabilityResult, Partition, TrafficMetric};
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::disk_pool::{self, InlineWritePermit, WriterClass};
 use crate::error::AppendRejection;
 
@@ -163,7 +163,7 @@ fn append_from_client(
     let appended = if partition.dir().space.admit(size_bytes) {
         let leader_epoch = partition.leader_epoch();
         append(partition, size_bytes, leader_epoch, condition, |log| {
-            log.append(batch, leader_epoch, origin, check, wall_ms())
+            log.append(batch, leader_epoch, origin, check, stamp_ms())
         })
     } else {
         // Wake the housekeeping task, which frees disk space by removing files that are pending deletion.
@@ -304,7 +304,7 @@ impl Partition {
     ) -> Result<oneshot::Receiver<DurabilityResult>, AppendError> {
         let size_bytes = batch.len();
         let write =
-            move |log: &PartitionLog| log.append(batch, leader_epoch, AppendOrigin::Coordinator, check, wall_ms());
+            move |log: &PartitionLog| log.append(batch, leader_epoch, AppendOrigin::Coordinator, check, stamp_ms());
         self.append_as_coordinator(size_bytes, leader_epoch, write).await
     }
 
@@ -319,7 +319,7 @@ impl Partition {
         leader_epoch: i32,
     ) -> Result<oneshot::Receiver<DurabilityResult>, AppendError> {
         let size_bytes = batch.len();
-        let write = move |log: &PartitionLog| log.append_at(offset, batch, leader_epoch, wall_ms());
+        let write = move |log: &PartitionLog| log.append_at(offset, batch, leader_epoch, stamp_ms());
         self.append_as_coordinator(size_bytes, leader_epoch, write).await
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use super::append::{AckCondition, append};
 use super::{DurabilityResult, Partition, Trim};
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::error::AppendRejection;
 
 impl Partition {
@@ -38,7 +38,7 @@ impl Partition {
             return Err(AppendRejection::DiskNearlyFull);
         }
         let appended = append(self, batches.len(), leader_epoch, AckCondition::COMMITTED, |log| {
-            log.append_mirrored(batches, end_offset, leader_epoch, wall_ms())
+            log.append_mirrored(batches, end_offset, leader_epoch, stamp_ms())
         });
         appended.map(|(_, committed)| committed)
     }
@@ -71,7 +71,7 @@ impl Partition {
 /// Returns a marker that aborts each of these transactions, at consecutive offsets from `first_offset`.
 pub(crate) fn abort_markers(transactions: &[ProducerState], first_offset: i64) -> Bytes {
     let marker = |(offset, producer): (i64, &ProducerState)| {
-        let position = MarkerPosition { offset, leader_epoch: -1, timestamp: wall_ms() };
+        let position = MarkerPosition { offset, leader_epoch: -1, timestamp: stamp_ms() };
         let abort = EndTxnMarker { committed: false, coordinator_epoch: 0 };
         control_batch(abort, producer.producer_id, producer.producer_epoch, position)
     };

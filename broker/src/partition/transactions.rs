@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::append::{AckCondition, LeaderAppend};
 use super::{DurabilityResult, Partition};
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::disk_pool::{self, WriterClass};
 
 /// The result of appending a transaction marker. The receiver resolves when the marker is durable.
@@ -43,7 +43,7 @@ pub(crate) async fn begin_verifications(
     let count = requests.len();
     let verifications = disk_pool::run(writer_class, move || {
         let begin = |(partition, request): &(Arc<Partition>, VerificationRequest)| {
-            partition.write_log(|log| log.begin_verification(*request, wall_ms()))
+            partition.write_log(|log| log.begin_verification(*request, stamp_ms()))
         };
         requests.iter().map(begin).collect()
     })
@@ -53,7 +53,7 @@ pub(crate) async fn begin_verifications(
 
 fn write_marker(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32) -> MarkerAppendResult {
     // A marker may make any number of earlier bytes readable.
-    let appended = partition.write_awaited(usize::MAX, |log| log.append_marker(marker, leader_epoch, wall_ms()))?;
+    let appended = partition.write_awaited(usize::MAX, |log| log.append_marker(marker, leader_epoch, stamp_ms()))?;
     let written =
         LeaderAppend { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
     // The coordinator forgets the transaction once its markers are acknowledged, and would not resend a lost one. So
@@ -103,7 +103,7 @@ mod tests {
     /// Appends a transactional record, opening the transaction if necessary.
     async fn write(fixture: &Fixture) {
         let mut builder = BatchBuilder::new(0).producer(PRODUCER, 0, -1).transactional();
-        builder.append(wall_ms(), Some(b"key"), Some(b"value"), &[]);
+        builder.append(stamp_ms(), Some(b"key"), Some(b"value"), &[]);
         let batch = Bytes::from(builder.build());
         let durable = fixture.partition.append_internal(batch, TransactionCheck::Off, 0).await.unwrap();
         timeout(DEADLINE, durable).await.unwrap().unwrap().unwrap();
@@ -152,7 +152,7 @@ mod tests {
         let fixture = Fixture::new(0);
         write(&fixture).await;
         // Delete the topic after appending the marker, but before waiting for the marker to become durable.
-        let appended = fixture.partition.log().append_marker(marker(true), 0, wall_ms()).unwrap();
+        let appended = fixture.partition.log().append_marker(marker(true), 0, stamp_ms()).unwrap();
         fixture.delete();
         let receiver = fixture.partition.wait_durable(appended.last_offset + 1);
         assert_eq!(timeout(DEADLINE, receiver).await.unwrap(), Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));

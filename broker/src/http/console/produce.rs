@@ -89,7 +89,7 @@ pub(super) async fn write(session: &ConsoleSession, name: &str, body: &[u8]) -> 
     let decode =
         |header: NewHeader| Ok((header.name, header.encoding.decode(header.value, "header value")?.map(Bytes::from)));
     let headers = new.headers.into_iter().map(decode).collect::<Result<Vec<_>, ApiError>>()?;
-    let timestamp_ms = session.broker().clock().now().wall_ms;
+    let timestamp_ms = crate::clock::stamp_ms();
     let record = OutgoingRecord { key: key.map(Bytes::from), value: value.map(Bytes::from), headers, timestamp_ms };
     Ok(json!({ "partition": partition, "offset": send_record(session, &topic, partition, &record).await? }))
 }

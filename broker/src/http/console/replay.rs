@@ -92,7 +92,7 @@ async fn replay_one(
     } else if !overwrite_keys && session.broker().partitions().topic_config(name).compact {
         return Err(refusal(format!("it could replace a newer record, because {name} is compacted")));
     }
-    let record = replayable.into_outgoing(session.broker().clock().now().wall_ms);
+    let record = replayable.into_outgoing(crate::clock::stamp_ms());
     send_record(session, &*session.topic(name)?, letter.partition.partition, &record).await?;
     Ok(Arc::clone(name))
 }

@@ -14,7 +14,7 @@ use tracing::{error, info, warn};
 
 use super::log_start::save_log_starts;
 use super::role::Role;
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::disk_pool::{self, InlineWritePermit, WriterClass};
 use crate::mutex::lock;
 use crate::partition::flushing::flusher::FlushReason;
@@ -156,8 +156,8 @@ impl Partition {
                 return Err(StorageError::Io { operation: "write", path, source }.into());
             }
             FollowerStep::Append { max_epoch } => {
-                self.log().expect_epochs(epoch_starts, wall_ms())?;
-                self.log().append_as_follower(batches, max_epoch, wall_ms())?;
+                self.log().expect_epochs(epoch_starts, stamp_ms())?;
+                self.log().append_as_follower(batches, max_epoch, stamp_ms())?;
                 self.dir().total_retention.record_append(size_bytes);
                 if !self.fsync.load(Ordering::Acquire) {
                     self.request_background_flush();
@@ -252,7 +252,7 @@ impl Partition {
         }
         follower.limit_high_watermark(log.end);
         self.mix_logs(*leader);
-        let appended = self.log().append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
+        let appended = self.log().append_as_follower(batches, follower.leader_epoch(), stamp_ms())?;
         info!(partition = %self, offset = log.end, records = appended.records, "the leader cannot provide this offset; copied it from the damaged log that was set aside");
         if self.log().expects_gaps() {
             warn!(partition = %self, "no intact replica of a compacted partition has taken over; keys that were deleted may return");

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use protocol::records::{BatchBuilder, EndTxnMarker, MarkerPosition, control_batch};
 use storage::{AppendError, StorageError};
 
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::partition::Partition;
 
 /// Added to the restore point's leader epoch for the batches that the restore writes. The result is above any epoch of
@@ -28,7 +28,7 @@ impl Partition {
     pub(crate) fn append_restored(&self, mut batches: Bytes) -> Result<(), AppendError> {
         while !batches.is_empty() {
             // An append stops before a corrupt batch, and the next one reports it.
-            let appended = self.write_log(|log| log.append_as_follower(batches.clone(), i32::MAX, wall_ms()))?;
+            let appended = self.write_log(|log| log.append_as_follower(batches.clone(), i32::MAX, stamp_ms()))?;
             self.dir().total_retention.record_append(appended.bytes);
             batches = batches.slice(appended.bytes..);
         }

@@ -10,7 +10,7 @@ use protocol::records::{Batch, BatchBuilder, Header, Record, batches};
 
 use super::super::leader::ShareLeader;
 use super::problem::Problem;
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::config::DeadLetterQueue;
 use crate::memory::{Memory, blocking};
 use crate::partition::VerifiedRead;
@@ -52,7 +52,7 @@ pub(super) async fn build(
             .peekable(),
         batch: BatchBuilder::new(0),
         max_batch_bytes,
-        timestamp_ms: wall_ms(),
+        timestamp_ms: stamp_ms(),
         end_offset: first_offset,
         first_omitted_offset: None,
         is_full: false,
