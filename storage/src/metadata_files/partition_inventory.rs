@@ -65,7 +65,8 @@ impl Inventory {
         let path = dir.join(FILE);
         let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
         let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
-        let file = if content.is_empty() { None } else { disk.open(&path, false).ok() };
+        let file = (!content.is_empty()).then(|| disk.open(&path, false));
+        let file = file.transpose().map_err(StorageError::io("open", &path))?;
         let lines = file.and_then(|file| content.strip_prefix(identity_line(&*file).as_bytes()));
         let (is_saved, is_original) = (render(&entries).as_bytes() == lines.unwrap_or(&content), lines.is_some());
         let state = Mutex::new(InventoryState { entries, is_saved, is_original, change_count: 0, lacks_lines: false });
