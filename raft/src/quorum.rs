@@ -110,7 +110,7 @@ impl Quorum {
             if let Some(voters) = initial_voters {
                 handles.raft.initialize(voters).await.map_err(RaftError::not_started)?;
             }
-            quorum.0.scrubber.assist(node.catch_up(handles)).await?;
+            quorum.0.scrubber.repair_during(node.catch_up(handles)).await?;
             // Always rewrite `node.state`. The file stores its own file system identity, such as its creation time, and
             // a rewrite changes that. If a backup is later copied over the file in place, the identity stored in the
             // backup no longer matches, which reveals the restore.

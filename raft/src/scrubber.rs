@@ -68,7 +68,7 @@ impl Scrubber {
 
     /// Runs a step of the startup, and meanwhile repairs entries that a follower needs. A new leader may need that follower to
     /// commit anything.
-    pub(crate) async fn assist<T>(&self, step: impl Future<Output = T>) -> T {
+    pub(crate) async fn repair_during<T>(&self, step: impl Future<Output = T>) -> T {
         let repairs = async {
             loop {
                 self.handles.wal.unreadable().reported().await;

@@ -7,7 +7,7 @@ use coordinators::coordinator_trait::Now;
 use tracing::warn;
 
 use super::majority::{Comparison, Offsets};
-use super::{Clock, set_cluster_time, set_other_time, system_ms};
+use super::{Clock, set_cluster_time, set_stamp_floor, system_ms};
 
 /// The largest jump of the wall clock between two readings that is trusted immediately.
 pub(super) const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
@@ -112,7 +112,7 @@ impl State {
             true => Some(self.jumps.wall_offset_ms),
             false => self.peer_origins_ms.iter().flatten().flatten().max().copied(),
         };
-        set_other_time(origin_ms.map(|origin_ms| origin_ms.saturating_add_unsigned(now.monotonic_ms)));
+        set_stamp_floor(origin_ms.map(|origin_ms| origin_ms.saturating_add_unsigned(now.monotonic_ms)));
         is_steady
     }
 

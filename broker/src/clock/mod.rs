@@ -81,8 +81,8 @@ fn set_cluster_time(now_ms: i64, overrules_system_clock: bool) {
     storage::replace_clock(stamp_ms);
 }
 
-/// Records the other time that [`stamp_ms`] considers.
-fn set_other_time(now_ms: Option<i64>) {
+/// Records the time that [`stamp_ms`] uses if the clock is far behind it.
+fn set_stamp_floor(now_ms: Option<i64>) {
     let origin_ms = now_ms.map_or(UNKNOWN, |now_ms| now_ms.saturating_sub(ORIGIN.elapsed().as_millis() as i64));
     STAMP_ORIGIN_MS.store(origin_ms, Ordering::Relaxed);
     if stamp_ms() > wall_ms() {

@@ -6,7 +6,7 @@
 //!
 //! A change is appended as a line without an fsync, which survives a process crash and adds no latency. The next
 //! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
-//! Only a replica's first line is flushed with its first records, because a replica that has lost its directory unnoticed would
+//! Only a replica's first entry is flushed with its first records, because a replica that has lost its directory unnoticed would
 //! vouch for an empty log in an election.
 //!
 //! The first line is a checksum of the file's identity, so that a lost or replaced inventory can be told from one with few
