@@ -24,6 +24,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rustix::fs::{FlockOperation, flock};
+use tracing::warn;
 
 use direct_io::read_direct;
 use in_flight::IN_FLIGHT;
@@ -112,8 +113,17 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     fn modified_ms(&self) -> io::Result<i64>;
     /// Sets the modification time where that is possible. Only the file's owner may.
     fn set_modified_ms(&self, time_ms: i64) {
-        if let (Some(file), Ok(time_ms)) = (self.os_file(), time_ms.try_into()) {
-            let _ = file.set_modified(UNIX_EPOCH + Duration::from_millis(time_ms));
+        // While the clock is wrong, every write comes here.
+        static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+        if let (Some(file), Ok(time_ms)) = (self.os_file(), time_ms.try_into())
+            && let Err(error) = file.set_modified(UNIX_EPOCH + Duration::from_millis(time_ms))
+            && !HAS_WARNED.swap(true, Ordering::Relaxed)
+        {
+            warn!(
+                %error,
+                "failed to correct a file's modification time, by which records without timestamps expire; set the \
+                 system clock, and make this user the owner of the log directories"
+            );
         }
     }
     /// Returns an identifier of the file that survives renames and restarts, and differs for a copy of the file. `None`
