@@ -10,6 +10,7 @@ use super::attempt::Attempt;
 use super::error::BackupError;
 use super::point_writer::LastPoint;
 use super::service::Backup;
+use crate::clock::wall_ms;
 use crate::remote::Activity;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,8 +36,9 @@ pub(super) async fn run(backup: Arc<Backup>) {
             continue;
         }
         let requested_ms = *requests.borrow_and_update();
-        if let Some(last) =
-            last.as_ref().filter(|last| requested_ms < last.started_ms || requested_ms == served_request_ms)
+        // A point from the future was taken before the clock went back.
+        let is_after_request = |last: &LastPoint| requested_ms < last.started_ms && last.started_ms <= wall_ms();
+        if let Some(last) = last.as_ref().filter(|last| is_after_request(last) || requested_ms == served_request_ms)
             && let Some(remaining) = interval.checked_sub(last.started_at.elapsed())
         {
             let _ = timeout(remaining.min(CHECK_INTERVAL), requests.changed()).await;

@@ -89,15 +89,24 @@ impl Backup {
         serde_json::to_vec(&result).map(Bytes::from).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 
+    /// Asks for a restore point that starts after `after_ms`.
+    fn request_point(&self, after_ms: i64) {
+        self.requested_after_ms.send_if_modified(|requested_ms| {
+            let now_ms = wall_ms();
+            // A request from before the clock went back must not hide the later ones.
+            let earlier_ms = if *requested_ms > now_ms { 0 } else { *requested_ms };
+            let latest_ms = after_ms.min(now_ms).max(earlier_ms);
+            std::mem::replace(requested_ms, latest_ms) != latest_ms
+        });
+    }
+
     async fn execute(&self, request: &Request) -> Result<Response, BackupError> {
         match request {
             Request::Point { attempt, metadata_index, step, may_be_partial } => {
                 self.participant.execute(attempt, *metadata_index, *step, *may_be_partial).await
             }
             Request::Status { point_after_ms } => {
-                let after_ms = wall_ms().min(*point_after_ms);
-                self.requested_after_ms
-                    .send_if_modified(|time_ms| std::mem::replace(time_ms, after_ms.max(*time_ms)) < after_ms);
+                self.request_point(*point_after_ms);
                 Ok(Response::Status(self.own_status()))
             }
             Request::FindObject { generation, key } => {
