@@ -16,7 +16,7 @@ use tracing::{error, info, warn};
 use super::bucket_check::BucketCheck;
 use super::error::BackupError;
 use super::log_reader::{read_block, read_failure, size_bytes};
-use crate::clock::wall_ms;
+use crate::clock::{stamp_ms, wall_ms};
 use crate::cluster::{Cluster, new_id};
 use crate::memory::blocking;
 use crate::mutex::lock;
@@ -213,7 +213,7 @@ impl Uploader {
                 None => match self.load_manifest(backup).await {
                     Err(error) if error.is_damage() && backup.is_tiered => {
                         error!(%partition, %error, "tiered storage is damaged; new records are still uploaded; run `ottla backup verify`");
-                        manifest.insert(Manifest::replacing_damaged(backup, wall_ms()))
+                        manifest.insert(Manifest::replacing_damaged(backup, stamp_ms()))
                     }
                     Err(error) if error.is_damage() && backup.revision == basis.committed.revision => {
                         error!(%partition, %error, "the backup is damaged; uploading the log again");
@@ -231,7 +231,7 @@ impl Uploader {
                 self.put_manifest(&SliceKey { offsets: backup.end_offset..backup.end_offset, ..key }, &spare).await?;
             }
             let object = self.remote.archive.writer(key.to_string());
-            let object = self.encode(|| manifest.append_slice(backup, object, blocks, wall_ms()));
+            let object = self.encode(|| manifest.append_slice(backup, object, blocks, stamp_ms()));
             backup.last_epoch = partition.log().epoch_for_offset(backup.end_offset - 1);
             uploads.spawn(put_slice(Arc::clone(&self.remote), partition.key(), object, slot));
         }

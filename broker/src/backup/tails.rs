@@ -20,7 +20,7 @@ use super::error::BackupError;
 use super::log_reader::{read_block, read_failure, size_bytes};
 use super::slices::{UploadGoal, Uploader, committed, invalidations, reconcile};
 use super::upload_loop::CONCURRENT_PARTITIONS;
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::cluster::new_id;
 use crate::memory::blocking;
 use crate::partition::{CompactionPause, Partition, PartitionKey};
@@ -306,7 +306,7 @@ impl TailWriter<'_> {
                     self.object.insert((self.uploader.remote.archive.writer(key), self.uploader.acquire_slot().await))
                 }
             };
-            blocks.push(TailBlock { extent: block.write(object, 0, wall_ms()), merges, uploaded_at: Instant::now() });
+            blocks.push(TailBlock { extent: block.write(object, 0, stamp_ms()), merges, uploaded_at: Instant::now() });
             if object.size_bytes() + BLOCK_BYTES / 2 >= self.uploader.slice_bytes {
                 self.flush().await?;
             }

@@ -20,7 +20,7 @@ use super::error::BackupError;
 use super::log_reader::size_bytes;
 use super::service::Backup;
 use super::slices::{SLICES_PER_COMMIT, Uploader, committed, put_slice, read_slice};
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::cluster::new_id;
 use crate::memory::blocking;
 use crate::mutex::lock;
@@ -189,7 +189,7 @@ async fn repair(
         uploader.encode(|| {
             for block in blocks {
                 let position = extents.last().map_or(start_position, |last| last.positions.end);
-                extents.push(block.write(&mut object, position, wall_ms()));
+                extents.push(block.write(&mut object, position, stamp_ms()));
             }
         });
         extents[first_new..].iter_mut().for_each(|extent| extent.object_bytes = Some(object.size_bytes() as u64));
@@ -239,7 +239,7 @@ async fn commit(
     let current = committed(&uploader.cluster.image(), partition);
     let Some(stored) = current.manifest.clone().filter(|_| current.revision == slice.revision) else { return Ok(()) };
     let mut manifest = match uploader.load_manifest(&current).await {
-        Err(error) if error.is_damage() => Manifest::replacing_damaged(&current, wall_ms()),
+        Err(error) if error.is_damage() => Manifest::replacing_damaged(&current, stamp_ms()),
         loaded => loaded?,
     };
     manifest.replace(stored.clone(), extents);

@@ -12,7 +12,7 @@ use tracing::{debug, warn};
 use super::error::BackupError;
 use super::log_reader::size_bytes;
 use super::slices::{UploadGoal, Uploader, committed};
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::memory::blocking;
 use crate::partition::{Partition, PartitionKey};
 use crate::remote::{Activity, BLOCK_BYTES};
@@ -101,7 +101,7 @@ fn needs_rewrite(partition: &Partition, backup: &PartitionBackup, retention_ms: 
         return false;
     }
     // A revision from the future was uploaded while the clock was wrong.
-    let is_old = wall_ms().abs_diff(backup.revision_time_ms) > retention_ms.unsigned_abs();
+    let is_old = stamp_ms().abs_diff(backup.revision_time_ms) > retention_ms.unsigned_abs();
     backup.size_bytes() > 2 * log.size_bytes() + BLOCK_BYTES as u64
         || is_old && backup.size_bytes() > blocking(|| log.bytes_below(backup.end_offset))
 }

@@ -10,7 +10,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use state::cluster::{NewTopic, OFFSETS_TOPIC, is_internal};
 use tracing::{info, warn};
 
-use crate::clock::wall_ms;
+use crate::clock::stamp_ms;
 use crate::config::BrokerConfig;
 use crate::partition::Partitions;
 
@@ -70,7 +70,7 @@ impl RetentionGuard<'_> {
             }
         }
         let config = self.config.topic_config(Some(&topic.configs.clone().into()));
-        let (now_ms, download_ms) = (wall_ms(), (self.point.size_bytes / SLOW_DOWNLOAD_BYTES_PER_MS).cast_signed());
+        let (now_ms, download_ms) = (stamp_ms(), (self.point.size_bytes / SLOW_DOWNLOAD_BYTES_PER_MS).cast_signed());
         let (soon_ms, until_ms) = (now_ms + download_ms + SOON_MS, now_ms + download_ms + HOLD_MS);
         let expires_soon = match config.retention_ms.filter(|_| config.delete) {
             _ if name == OFFSETS_TOPIC => self.offsets_may_expire(now_ms),
