@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, symlink};
 use std::path::{Path, PathBuf};
 
 use client::{Acks, OutgoingRecord, Producer};
@@ -33,9 +33,13 @@ async fn send(nodes: &Supervisor, key: &'static str, value_bytes: Option<usize>)
     Producer::new(&nodes.client().await, Acks::All, Codec::None).send(TOPIC, 0, &[record]).await.unwrap();
 }
 
-/// Rolls a segment, and waits until node 1 has compacted it.
 async fn compact(nodes: &mut Supervisor) {
-    let passes = |nodes: &Supervisor| nodes.nodes[&1].log().matches("log compacted").count();
+    compact_on(nodes, 1).await;
+}
+
+/// Rolls a segment, and waits until a node has compacted it.
+async fn compact_on(nodes: &mut Supervisor, id: i32) {
+    let passes = |nodes: &Supervisor| nodes.nodes[&id].log().matches("log compacted").count();
     let before = passes(nodes);
     send(nodes, "filler", Some(600_000)).await;
     send(nodes, "filler", Some(600_000)).await;
@@ -219,6 +223,52 @@ async fn tombstone_is_kept_until_every_replica_has_fetched_it() {
     for segment in segment_paths(&data_dir.join(format!("{TOPIC}-0"))) {
         assert!(!String::from_utf8_lossy(&fs::read(segment).unwrap()).contains("deleted"), "the key is back");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_without_the_bucket_keeps_tombstones_that_the_others_have_not_uploaded() {
+    let mut nodes = one_partition::prepare(COMPACTION);
+    let [bucket, link] = ["bucket", "link"].map(|name| nodes.root().join(name));
+    let point_bucket_at = |target: &str| {
+        symlink(target, &link).unwrap();
+        fs::rename(&link, &bucket).unwrap();
+    };
+    fs::create_dir(nodes.root().join("volume")).unwrap();
+    point_bucket_at("volume");
+    let setting = format!("ottla.bucket=file://{}", bucket.display());
+    [1, 2].into_iter().for_each(|id| nodes.node(id).settings.push(setting.clone()));
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    let create =
+        format!("kafka-topics --create --topic {TOPIC} --replica-assignment 1:3 --config min.insync.replicas=1");
+    one_partition::run(&mut nodes, &create).await;
+    send(&nodes, "uploaded", None).await;
+    send(&nodes, "deleted", Some(10)).await;
+    // The leader removes a tombstone only after it has committed the upload.
+    let is_uploaded = async |nodes: &Supervisor| {
+        send(nodes, "filler", Some(600_000)).await;
+        (!latest_values(nodes).await.contains_key("uploaded")).then_some(()).ok_or_else(String::new)
+    };
+    nodes.wait_until("the first segment is in the bucket", is_uploaded).await;
+    // A link to itself fails every request.
+    point_bucket_at("bucket");
+    send(&nodes, "deleted", None).await;
+    for _ in 0..4 {
+        compact_on(&mut nodes, 3).await;
+    }
+
+    nodes.node(3).stop();
+    nodes.node(3).settings.push(setting);
+    nodes.node(3).start();
+    nodes.wait_until_healthy().await;
+    nodes.node(1).stop();
+    until_state(&mut nodes, 2, |leader, _| leader == 3).await;
+    point_bucket_at("volume");
+    one_partition::run(&mut nodes, "backup now").await;
+    one_partition::run(&mut nodes, &format!("backup restore-topic {TOPIC} --as copy")).await;
+    let records = read_partition(&nodes.client().await, "copy", 0).await.unwrap().records;
+    let last = records.iter().rfind(|record| record.key.as_deref() == Some(b"deleted"));
+    assert!(!records.is_empty() && last.is_none_or(|record| record.value.is_none()), "the key is back");
 }
 
 /// Leaves node 1 as the only in-sync replica, damaged at its first batch and without a tombstone. Node 3 is down, and has not

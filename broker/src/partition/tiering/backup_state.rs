@@ -246,6 +246,12 @@ impl Partition {
             // If the backup missed a tombstone, a restore would bring back the key's old value.
             let tombstone_end_offset = fields.uploaded.as_ref().map_or(0, |uploaded| uploaded.end_offset);
             limits = CompactionLimits { end_offset, tombstone_end_offset };
+        } else if let Some(uploaded) = &lock(&self.backup.fields).uploaded
+            && uploaded.manifest.is_some()
+            && !uploaded.is_tiered
+        {
+            // Other brokers still upload, and this one may continue their slices once it has the bucket again.
+            limits.tombstone_end_offset = uploaded.end_offset;
         }
         limits.tombstone_end_offset = limits.tombstone_end_offset.min(self.fully_replicated_end_offset());
         let result = self.log().compact_within(limits, now_ms, map_bytes, throttler);
