@@ -14,3 +14,4 @@ mod real_store;
 mod repair;
 mod restore;
 mod tiered;
+mod unmounted;

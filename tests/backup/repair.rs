@@ -3,7 +3,7 @@
 use archive::{Archive, KeyRing, Manifest, NewBlock, SliceKey};
 use bucket::Bucket;
 use client::Cluster;
-use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
+use test_support::backup::{assert_fails, await_eviction, offset_at, run, wait_until};
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::FakeS3;
 use test_support::log_fixture;
@@ -105,25 +105,6 @@ async fn losing_the_first_object_after_a_restore_loses_no_inherited_record() {
     let restarted = restored.restart();
     let consumed = run(&restarted.address, &format!("consume events --from-beginning -n {lost_start}"));
     assert_eq!(consumed.lines().count() as i64, lost_start);
-}
-
-#[tokio::test]
-async fn nothing_is_evicted_while_the_buckets_volume_is_unmounted() {
-    let directory = tempfile::tempdir().unwrap();
-    let [mounted, elsewhere] = ["bucket", "elsewhere"].map(|name| directory.path().join(name));
-    let (broker, cluster) = start(&format!("file://{}", mounted.display()), &[]).await;
-    create_topic(&cluster, "events", 1, &TIERED).await;
-    produce(&cluster, "events", 0, 0..10).await;
-    await_eviction(&broker, "events");
-    std::fs::rename(&mounted, &elsewhere).unwrap();
-    produce(&cluster, "events", 0, 10..20).await;
-    broker.await_line(&["ERROR", "cannot upload records", "mounted"]);
-    broker.pause();
-    std::fs::remove_dir_all(&mounted).unwrap();
-    std::fs::rename(&elsewhere, &mounted).unwrap();
-    broker.resume();
-    await_eviction(&broker, "events");
-    assert_records(&cluster, "events", 0..20).await;
 }
 
 #[tokio::test]

@@ -293,6 +293,8 @@ fn restore_with_node_3_unable_to_download(directory: &Path, topic_flags: &str) -
     run(&nodes.bootstrap, &format!("kafka-topics --create --topic orders {topic_flags}"));
     run_with_input(&nodes.bootstrap, "produce orders --partition 0", "a\nb\n");
     run(&nodes.bootstrap, "backup now");
+    // Without its generation, node 3 would stop all restore points.
+    symlink(bucket.join("generations"), empty.join("generations")).unwrap();
     std::fs::remove_file(&link).unwrap();
     symlink(&empty, &link).unwrap();
     let first = format!("{}:9092", nodes.host(1));
@@ -409,4 +411,26 @@ fn a_node_with_a_copy_of_the_bucket_stops_all_uploads() {
         nodes.up[&(partition + 1)].await_line(&["ERROR", "one of them uses a copy of the backup"]);
     }
     assert!(store.keys().iter().all(|key| !key.contains("/slices/")));
+}
+
+#[test]
+fn a_full_backup_does_not_accept_an_older_copy_of_the_bucket_that_only_one_node_sees() {
+    let (directory, nodes) = (tempfile::tempdir().unwrap(), TestCluster::prepared_with(2, |_| broker_command()));
+    let [volume, copy, link, new_link] = ["volume", "copy", "link", "new"].map(|name| directory.path().join(name));
+    std::fs::create_dir(&volume).unwrap();
+    symlink(&volume, &link).unwrap();
+    let voters = format!("controller.quorum.voters=1@{}:9093,2@{}:9093", nodes.host(1), nodes.host(2));
+    let [first, second] = [&link, &volume].map(|path| format!("ottla.bucket=file://{}", path.display()));
+    let nodes = nodes.add_nodes(vec![(1, vec![&voters, &first]), (2, vec![&voters, &second])]);
+    let (address, tiered) = (&nodes.up[&1].address, TIERED.replace("-c ", "--config "));
+    run(address, &format!("kafka-topics --create --topic events --replica-assignment 1 {tiered}"));
+    run(address, "backup now");
+    crate::runbook::copy(&volume, &copy);
+    run(address, "backup now");
+    symlink(&copy, &new_link).unwrap();
+    std::fs::rename(&new_link, &link).unwrap();
+    run_with_input(address, "produce events", "a\n");
+    assert!(!try_run(address, "backup now --full --stall-timeout-ms 1000", "").status.success());
+    nodes.up[&1].await_line(&["ERROR", "one of them uses a copy of the backup"]);
+    assert!(!copy.join("slices").exists());
 }

@@ -6,10 +6,10 @@ use state::cluster::{ApiError, BackupChange, BackupCommit, PartitionId};
 use tracing::{debug, info};
 
 use super::error::BackupError;
-use super::generation::topic_in_tiered_storage;
 use super::peers::active_brokers;
 use super::service::Backup;
 use super::step::Request;
+use super::tiered_topics::topic_in_tiered_storage;
 use crate::remote::Activity;
 
 /// How often a new revision is proposed while the leader's own commits get ahead of it.
@@ -49,10 +49,14 @@ impl Backup {
         let image = self.cluster.image();
         if image.backup().is_none() {
             return Ok(());
-        } else if topic_in_tiered_storage(&self.cluster).is_some() {
-            let unchecked = |error| format!("Cannot check tiered storage: {error}. Try again.");
-            let checked = self.check_tiers(None, true).await;
-            checked.map_err(|error| ApiError::new(protocol::ErrorCode::BROKER_NOT_AVAILABLE, unchecked(error)))?;
+        }
+        let unchecked = |error| {
+            let message = format!("Cannot check tiered storage: {error}. Try again.");
+            ApiError::new(protocol::ErrorCode::BROKER_NOT_AVAILABLE, message)
+        };
+        self.uploader.bucket_check.accept_directory().await.map_err(unchecked)?;
+        if topic_in_tiered_storage(&self.cluster).is_some() {
+            self.check_tiers(None, true).await.map_err(unchecked)?;
         }
         self.cluster.change_backup(BackupChange::Invalidate(image.topics().map(|topic| topic.id).collect())).await
     }

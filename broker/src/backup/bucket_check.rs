@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use archive::{ArchiveError, Document, shared_key};
+use archive::{ArchiveError, Document, PointKey, shared_key};
 use bucket::ErrorKind;
 use futures_util::future::join_all;
-use protocol::ErrorCode;
+use protocol::{ErrorCode, Uuid};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::error::BackupError;
 use super::peers::{active_brokers, send_to_peer};
 use super::step::{Request, Response};
+use super::tiered_topics::find_tiered_topic;
 use crate::cluster::{Cluster, new_id};
 use crate::remote::RemoteStorage;
 
@@ -27,7 +28,7 @@ pub(super) struct BucketCheck {
     cluster: Arc<Cluster>,
     remote: Arc<RemoteStorage>,
     verdict: Mutex<Verdict>,
-    /// Set when another broker's object is missing here, which makes this broker check again too.
+    /// Set when this broker may not see what the others do, which makes it check again.
     is_disputed: AtomicBool,
 }
 
@@ -47,6 +48,7 @@ impl BucketCheck {
     pub(super) async fn generation(&self) -> Result<String, BackupError> {
         let image = self.cluster.image();
         let state = image.backup().ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
+        self.confirm_directory(&state.generation, &[]).await?;
         let (generation, mut verdict) = (state.generation.clone(), self.verdict.lock().await);
         let is_stale = match &verdict.refusal {
             Some((_, at)) => at.elapsed() > REFUSAL_DURATION,
@@ -64,25 +66,91 @@ impl BucketCheck {
         verdict.refusal.as_ref().map_or(Ok(generation), |(refusal, _)| Err(BackupError::Failed(refusal.clone())))
     }
 
-    /// Checks after an upload to a directory that its volume is still mounted. The objects would otherwise be in the mount
-    /// point, and vanish when the volume returns.
-    pub(super) async fn confirm_directory(&self, generation: &str) -> Result<(), BackupError> {
-        let is_directory = self.cluster.config().backup.bucket.as_deref().and_then(bucket::directory_of).is_some();
-        if is_directory { self.find_generation(generation).await } else { Ok(()) }
+    /// Checks that the volume of a directory is mounted, and was when the objects `keys` were written. They would otherwise be
+    /// in the mount point, and vanish when the volume returns.
+    pub(super) async fn confirm_directory(&self, generation: &str, keys: &[String]) -> Result<(), BackupError> {
+        if !self.is_directory() {
+            return Ok(());
+        }
+        self.find_generation(generation).await?;
+        self.refuse_outdated_directory().await?;
+        for key in keys {
+            if !self.exists(key).await? {
+                let bucket = self.remote.archive.bucket();
+                return Err(BackupError::Failed(format!(
+                    "an upload has vanished from {bucket}; keep its volume mounted"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps tiered records out of a mount point that is empty, or has an older copy of the backup.
+    pub(super) async fn refuse_outdated_directory(&self) -> Result<(), BackupError> {
+        if self.find_lost_point().await?.is_none() {
+            return Ok(());
+        }
+        Err(BackupError::Failed(format!(
+            "{} lacks the newest restore point, so it takes no tiered records; check that its volume is mounted; if \
+             objects were lost or ottla.bucket has changed, run `ottla backup now --full`",
+            self.remote.archive.bucket()
+        )))
+    }
+
+    /// Tells all brokers to use the directory although it lacks the newest restore point.
+    pub(super) async fn accept_directory(&self) -> Result<(), BackupError> {
+        let Some(key) = self.find_lost_point().await? else { return Ok(()) };
+        let mut object = self.remote.archive.writer(key);
+        object.push_document(&Document::new(&self.cluster.node_id()));
+        Ok(self.remote.archive.put(object).await?)
+    }
+
+    /// If a directory lacks the newest restore point and a topic is tiered, returns the key of the object that would accept
+    /// the loss. No point refers to that object, so it expires.
+    async fn find_lost_point(&self) -> Result<Option<String>, BackupError> {
+        let image = self.cluster.image();
+        let Some(state) = image.backup().filter(|_| self.is_directory()) else { return Ok(None) };
+        let Some(time_ms) = state.newest_point.map(|times| times.completed_ms) else { return Ok(None) };
+        let (generation, last_number) = (&state.generation, state.last_point_number);
+        // A listing takes long, and the point is usually the last that was begun or the one before.
+        for number in [last_number, last_number.saturating_sub(1)] {
+            let key = PointKey { generation: generation.clone(), number, time_ms, is_partial: false };
+            if self.exists(&key.to_string()).await? {
+                return Ok(None);
+            }
+        }
+        let acceptance = shared_key(generation, 0, Uuid(i128::from(time_ms).to_be_bytes()));
+        if find_tiered_topic(&self.cluster, |_| true).is_none() {
+            return Ok(None);
+        } else if self.exists(&acceptance).await? {
+            // The other brokers may still have the volume.
+            self.is_disputed.store(true, Ordering::Release);
+            return Ok(None);
+        }
+        // The metadata may be the older of the two.
+        let is_current = |point: &PointKey| point.time_ms == time_ms || point.number > last_number;
+        Ok((!self.remote.archive.points(generation).await?.iter().any(is_current)).then_some(acceptance))
+    }
+
+    fn is_directory(&self) -> bool {
+        self.cluster.config().backup.bucket.as_deref().and_then(bucket::directory_of).is_some()
+    }
+
+    async fn exists(&self, key: &str) -> Result<bool, BackupError> {
+        match self.remote.archive.bucket().get(key, 0..1).await {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(BackupError::Failed(error.to_string())),
+        }
     }
 
     /// Handles [`Request::FindObject`].
     pub(super) async fn find_object(&self, generation: &str, key: &str) -> Result<bool, BackupError> {
         // A broker with a bucket that is plainly wrong uploads nothing, and need not stop the others.
         self.find_generation(generation).await?;
-        match self.remote.archive.bucket().get(key, 0..1).await {
-            Ok(_) => Ok(true),
-            Err(error) if error.kind == ErrorKind::NotFound => {
-                self.is_disputed.store(true, Ordering::Release);
-                Ok(false)
-            }
-            Err(error) => Err(BackupError::Interrupted(error.to_string())),
-        }
+        let is_found = self.exists(key).await.map_err(|error| BackupError::Interrupted(error.to_string()))?;
+        self.is_disputed.fetch_or(!is_found, Ordering::AcqRel);
+        Ok(is_found)
     }
 
     async fn find_generation(&self, generation: &str) -> Result<(), BackupError> {

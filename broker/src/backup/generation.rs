@@ -9,6 +9,7 @@ use tracing::{error, info, warn};
 
 use super::error::BackupError;
 use super::service::Backup;
+use super::tiered_topics::topic_in_tiered_storage;
 use crate::clock::wall_ms;
 use crate::cluster::{Cluster, new_id};
 
@@ -94,6 +95,7 @@ impl Backup {
                 format_time(newest.time_ms)
             )));
         }
+        self.uploader.bucket_check.refuse_outdated_directory().await?;
         let name = match previous {
             Some(previous) => continued_generation_name(wall_ms(), &previous.generation, previous.last_point_number),
             None => generation_name(wall_ms(), new_id()?),
@@ -173,14 +175,6 @@ impl Backup {
             origin,
         }
     }
-}
-
-/// Returns a topic that has records in tiered storage.
-pub(super) fn topic_in_tiered_storage(cluster: &Cluster) -> Option<Arc<str>> {
-    let image = cluster.image();
-    let tiered = image.partition_backups().filter(|(_, backup)| backup.is_tiered && backup.manifest.is_some());
-    let mut names = tiered.filter_map(|(id, _)| image.topic_by_id(id.topic_id)).map(|topic| &topic.name);
-    names.find(|name| cluster.partitions().topic_config(name).local_retention.is_some()).cloned()
 }
 
 /// Handles the removal of `ottla.bucket`. Compaction then no longer waits for tombstones to be uploaded, so the backup

@@ -25,6 +25,7 @@ mod sweeper;
 mod tails;
 mod tier_repair;
 mod tiered_retention;
+mod tiered_topics;
 mod upload_loop;
 
 use std::sync::Arc;

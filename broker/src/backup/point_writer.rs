@@ -123,6 +123,7 @@ impl Backup {
             lacks,
         };
         archive.put_point(&key, &point).await?;
+        self.uploader.bucket_check.confirm_directory(&key.generation, &[key.to_string()]).await?;
         Ok(LastPoint {
             key,
             started_at,

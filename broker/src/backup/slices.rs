@@ -191,7 +191,7 @@ impl Uploader {
 
     /// Uploads the slices that follow `backup` concurrently, and adds them to it. Returns whether there were any.
     async fn upload(&self, basis: &Basis, backup: &mut PartitionBackup, goal: UploadGoal) -> Result<bool, BackupError> {
-        let (partition, mut manifest, mut uploads) = (&basis.partition, None, JoinSet::new());
+        let (partition, mut manifest, mut uploads, mut keys) = (&basis.partition, None, JoinSet::new(), Vec::new());
         // The goal may stem from an earlier leadership, since which the log may have been truncated.
         let end_offset = goal.end_offset.min(partition.last_stable_offset().max(basis.committed.end_offset));
         while uploads.len() < SLICES_PER_COMMIT && backup.end_offset < end_offset {
@@ -233,13 +233,14 @@ impl Uploader {
             let object = self.remote.archive.writer(key.to_string());
             let object = self.encode(|| manifest.append_slice(backup, object, blocks, stamp_ms()));
             backup.last_epoch = partition.log().epoch_for_offset(backup.end_offset - 1);
+            keys.push(key.to_string());
             uploads.spawn(put_slice(Arc::clone(&self.remote), partition.key(), object, slot));
         }
         while let Some(uploaded) = uploads.join_next().await {
             uploaded??;
         }
         let (Some(manifest), Some(block)) = (manifest, &backup.manifest) else { return Ok(false) };
-        self.bucket_check.confirm_directory(&basis.generation).await?;
+        self.bucket_check.confirm_directory(&basis.generation, &keys).await?;
         self.remote.archive.cache_manifest(block, Arc::new(manifest));
         Ok(true)
     }

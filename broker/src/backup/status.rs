@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use protocol::messages::backup::{BackupProblem, BackupResponse};
 use tokio::time::timeout;
 
-use super::generation::topic_in_tiered_storage;
 use super::peers::active_brokers;
 use super::restore::HOLD_KEY;
 use super::service::Backup;
 use super::step::{BrokerStatus, Request, Response};
+use super::tiered_topics::topic_in_tiered_storage;
 use crate::clock::wall_ms;
 use crate::cluster::Cluster;
 use crate::mutex::lock;

@@ -316,9 +316,10 @@ impl TailWriter<'_> {
 
     async fn flush(&mut self) -> Result<(), BackupError> {
         let Some((object, _slot)) = self.object.take() else { return Ok(()) };
-        self.object_sizes.insert(object.key().to_owned(), object.size_bytes() as u64);
+        let key = object.key().to_owned();
+        self.object_sizes.insert(key.clone(), object.size_bytes() as u64);
         self.uploader.remote.upload_limit.acquire(object.size_bytes()).await;
         self.uploader.remote.archive.put(object).await?;
-        self.uploader.bucket_check.confirm_directory(self.generation).await
+        self.uploader.bucket_check.confirm_directory(self.generation, &[key]).await
     }
 }

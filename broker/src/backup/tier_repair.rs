@@ -246,9 +246,12 @@ async fn commit(
     // The first is a spare, because no slice leads to these extents.
     let key = SliceKey { offsets: current.end_offset..current.end_offset, point_number, ..slice.clone() };
     uploader.put_manifest(&key, &manifest).await?;
-    let backup =
-        PartitionBackup { manifest: Some(uploader.put_manifest(&key, &manifest).await?), ..(*current).clone() };
-    uploader.bucket_check.confirm_directory(slice.generation).await?;
+    let block = uploader.put_manifest(&key, &manifest).await?;
+    let blocks = extents.iter().map(|extent| &extent.block).chain([&block]);
+    let mut keys: Vec<String> = blocks.map(|block| block.key.to_string()).collect();
+    keys.dedup();
+    uploader.bucket_check.confirm_directory(slice.generation, &keys).await?;
+    let backup = PartitionBackup { manifest: Some(block), ..(*current).clone() };
     let commit = BackupCommit {
         partition: partition.id(),
         leader_epoch,
