@@ -16,7 +16,9 @@ use super::faults::await_busy_moment;
 use super::node::Node;
 use super::operator::insist_with;
 use super::plan::PLAIN;
-use super::recovery::{HEALING_TIMEOUT, NO_RECORDS_LEFT, UNCLEAN_ELECTION, persist, require};
+use super::recovery::{
+    HEALING_TIMEOUT, NO_RECORDS_LEFT, UNCLEAN_ELECTION, persist, require, restart_nodes_that_had_no_space,
+};
 use super::world::{World, ensure};
 
 const FIRST_NODE_ID: u8 = 110;
@@ -117,6 +119,7 @@ pub(super) async fn heal_and_check(world: &World) {
         return;
     }
     persist(world, "mirroring", async || {
+        restart_nodes_that_had_no_space(&world.mirror.nodes()).await;
         let cluster = connect_if_healthy(world).await;
         let is_refused = |node: &Rc<Node>| node.process().output().contains(NO_RECORDS_LEFT);
         if cluster.is_err() && world.mirror.nodes().iter().any(is_refused) {

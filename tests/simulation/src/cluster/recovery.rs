@@ -1,5 +1,6 @@
 //! The second phase of a round: the cluster heals, and all its data is checked.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use client::{ClientError, Cluster, Producer};
@@ -103,10 +104,7 @@ pub(super) async fn await_health(world: &World) {
         if simos::elapsed() > started + ELECTION_TIMEOUT {
             resolve_refused_elections(world).await;
         }
-        // The journal cannot be replayed onto a full disk.
-        for node in world.nodes().iter().filter(|node| node.process().output().contains(STARTED_ON_FULL_DISK)) {
-            drop(node.stop().await);
-        }
+        restart_nodes_that_had_no_space(&world.nodes()).await;
         for node in world.nodes().iter().filter(|node| node.is_damaged.get() && refuses_to_start(node)) {
             if !world.has_replicas() {
                 simos::fail(&format!(
@@ -123,6 +121,13 @@ pub(super) async fn await_health(world: &World) {
         check_health(world).await
     })
     .await;
+}
+
+/// The journal cannot be replayed onto a full disk, so the operator restarts such a node once it has space.
+pub(super) async fn restart_nodes_that_had_no_space(nodes: &[Rc<Node>]) {
+    for node in nodes.iter().filter(|node| node.process().output().contains(STARTED_ON_FULL_DISK)) {
+        drop(node.stop().await);
+    }
 }
 
 /// Handles the two cases in which faults on two nodes rightly keep a partition offline.
