@@ -64,6 +64,8 @@ impl PartitionLog {
             let _flush_guard = lock(&self.flush_lock);
             self.check_open()?;
             active.truncate_to_size(&*self.shared.disk)?;
+            // A checkpoint of the journal would otherwise try to flush the deleted file.
+            active.flush(&*self.shared.disk)?;
         }
         lock(&self.restart_points).discard_pending();
         self.add_segment(self.log_end_offset(), now_ms).map(drop)

@@ -340,6 +340,21 @@ fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
 }
 
 #[test]
+fn journal_does_not_look_for_an_active_segment_that_was_deleted_from_a_full_disk() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    append(&log, plain_batch(1, 0, b"flushed")).unwrap();
+    log.flush().unwrap();
+    log.journal().create(256 << 10).unwrap();
+    append(&log, plain_batch(1, 0, b"journaled")).unwrap();
+    assert_eq!(PartitionLog::commit_to_journal(&[&log]), [Some(2)]);
+    disk.inject(one_time_fault(Operation::Write, "index", ErrorKind::StorageFull));
+    assert_eq!((log.advance_log_start_offset(2, 9).unwrap(), disk.failures()), (2, 1));
+    log.journal().remove().unwrap();
+    append(&log, plain_batch(1, 0, b"later")).unwrap();
+}
+
+#[test]
 fn reset_that_a_full_disk_interrupts_asks_for_the_log_to_be_opened_again() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), config());
