@@ -232,7 +232,8 @@ impl PartitionLog {
         segment.touch(now_ms);
         let mut end = self.log_end_offset();
         for batch in run.batches {
-            lock(&self.epochs).assign_after_gap(end, batch.partition_leader_epoch(), batch.base_offset());
+            // The first batch may begin with deleted records, which have no epoch.
+            lock(&self.epochs).assign_after_gap(end, batch.partition_leader_epoch(), batch.base_offset().max(end));
             end = batch.next_offset();
             segment.publish(disk, BatchSummary::from_batch(batch), config.index_interval_bytes);
             self.update_producer_state(writer, segment, batch, now_ms);

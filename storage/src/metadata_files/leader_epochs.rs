@@ -123,9 +123,14 @@ impl LeaderEpochs {
         true
     }
 
+    /// Where the first epoch starts.
+    pub(crate) fn start_offset(&self) -> Option<i64> {
+        self.entries.first().map(|(_, start)| *start)
+    }
+
     /// Whether an epoch has records below `offset`.
     pub(crate) fn starts_before(&self, offset: i64) -> bool {
-        self.entries.first().is_some_and(|(_, start)| *start < offset)
+        self.start_offset().is_some_and(|start| start < offset)
     }
 
     /// The epochs that start at one of `offsets`, with their start offsets.
@@ -173,6 +178,13 @@ impl LeaderEpochs {
             self.unsaved |= removed > usize::from(std::mem::take(&mut self.is_last_empty));
         }
         removed > 0
+    }
+
+    /// Truncates the epochs from both sides.
+    pub(crate) fn restrict_to(&mut self, offsets: Range<i64>) -> &mut LeaderEpochs {
+        self.truncate_from_start(offsets.start);
+        self.truncate_from_end(offsets.end);
+        self
     }
 
     /// Removes the epochs that ended before `offset`, and raises the first epoch's start to `offset`. Returns true if

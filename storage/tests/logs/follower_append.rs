@@ -10,7 +10,7 @@ use protocol::records::{BatchBuilder, batches};
 use simdisk::SimDisk;
 use storage::{
     AppendError, AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, TransactionCheck,
-    TxnMarker, VerificationRequest,
+    TxnMarker, VerificationRequest, file_io,
 };
 use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{append, config, partition, plain_batch, read_all, topic_id};
@@ -346,6 +346,32 @@ fn log_start_offset_may_be_inside_a_batch() {
     let (_dir, log) = open(&disk, &config(), 0);
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (7, 15));
     assert!(read_all(&log, 7) == sent);
+}
+
+/// A leader that has lost its log start offset takes that for a second witness of the deletion.
+#[test]
+fn deleted_records_have_no_leader_epoch_after_a_crash_that_loses_the_log_start_offset() {
+    let batch = |base: i64| {
+        let mut builder = BatchBuilder::new(base).leader_epoch(2);
+        (0..5).for_each(|_| builder.append(NOW_MS, None, Some(b"v"), &[]));
+        builder.build().to_vec()
+    };
+    for is_fetched_after_deletion in [false, true] {
+        let disk = SimDisk::default();
+        let (dir, log) = open(&disk, &config(), 0);
+        log.reset_to(if is_fetched_after_deletion { 7 } else { 5 }).unwrap();
+        log.append_as_follower([batch(5), batch(10)].concat().into(), 2, NOW_MS).unwrap();
+        if !is_fetched_after_deletion {
+            log.advance_log_start_offset(7, NOW_MS).unwrap();
+        }
+        log.flush().unwrap();
+        drop((dir, log));
+        file_io::write_file(&disk, Path::new("/data/log-start-offset-checkpoint"), b"damaged").unwrap();
+        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+        let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+        let found = (log.log_start_offset(), log.epoch_for_offset(6), log.epoch_for_offset(7));
+        assert_eq!(found, (5, None, Some(2)), "{is_fetched_after_deletion}");
+    }
 }
 
 #[test]

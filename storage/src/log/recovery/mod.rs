@@ -181,6 +181,7 @@ pub(crate) fn open(
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
     let are_epochs_confirmed =
         epoch_rebuild.is_none() && checkpointed.is_replicated && checkpointed.epochs_checksum.is_some();
+    let epochs_start = epochs.start_offset().filter(|_| are_epochs_confirmed);
     let epoch_outliers = checkpointed.is_replicated.then(EpochOutliers::default);
     let loader = SegmentLoader {
         disk,
@@ -212,8 +213,8 @@ pub(crate) fn open(
         let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
-    epochs.truncate_from_end(end);
-    epochs.save(disk, dir)?;
+    // The scan has given deleted records their epochs back. That they have none shows a deletion whose checkpoint is lost.
+    epochs.restrict_to(epochs_start.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end).save(disk, dir)?;
     if last_snapshot > Some(end) {
         remove_snapshots_beyond(disk, dir, end)?;
     }
