@@ -29,11 +29,6 @@ impl Mount {
         symlink(name, self.path("link")).unwrap();
         fs::rename(self.path("link"), self.path("bucket")).unwrap();
     }
-
-    fn copy_volume_to_mount_point(&self) {
-        let copied = Command::new("cp").arg("-aT").args([VOLUME, MOUNT_POINT].map(|name| self.path(name))).status();
-        assert!(copied.unwrap().success());
-    }
 }
 
 /// Starts a broker with an empty tiered topic and a restore point.
@@ -44,6 +39,18 @@ async fn start_mounted(settings: &[&str]) -> (Mount, BrokerProcess, Cluster) {
     let (broker, cluster) = start(&format!("file://{}", mount.path("bucket").display()), settings).await;
     create_topic(&cluster, "events", 1, &TIERED).await;
     run(&broker.address, "backup now");
+    (mount, broker, cluster)
+}
+
+/// Like [`start_mounted`], and then exposes the mount point, which is empty or has an older copy of the backup.
+async fn start_and_unmount(has_copy: bool) -> (Mount, BrokerProcess, Cluster) {
+    let (mount, broker, cluster) = start_mounted(&[]).await;
+    if has_copy {
+        let copied = Command::new("cp").arg("-aT").args([VOLUME, MOUNT_POINT].map(|name| mount.path(name))).status();
+        assert!(copied.unwrap().success());
+        run(&broker.address, "backup now");
+    }
+    mount.show(MOUNT_POINT);
     (mount, broker, cluster)
 }
 
@@ -86,12 +93,7 @@ async fn slices_that_went_to_the_mount_point_do_not_count_when_the_volume_return
 #[tokio::test]
 async fn a_mount_point_takes_no_tiered_records_whether_it_is_empty_or_has_an_older_copy() {
     for has_copy in [false, true] {
-        let (mount, broker, _) = start_mounted(&[]).await;
-        if has_copy {
-            mount.copy_volume_to_mount_point();
-            run(&broker.address, "backup now");
-        }
-        mount.show(MOUNT_POINT);
+        let (mount, broker, _) = start_and_unmount(has_copy).await;
         let (broker, cluster) = connect(broker.restart()).await;
         produce(&cluster, "events", 0, 0..200).await;
         assert_fails(&broker.address, "backup now --stall-timeout-ms 1000", REFUSAL);
@@ -106,12 +108,7 @@ async fn a_mount_point_takes_no_tiered_records_whether_it_is_empty_or_has_an_old
 #[tokio::test]
 async fn a_full_backup_accepts_a_directory_that_has_lost_the_newest_restore_point() {
     for has_copy in [false, true] {
-        let (mount, broker, cluster) = start_mounted(&[]).await;
-        if has_copy {
-            mount.copy_volume_to_mount_point();
-            run(&broker.address, "backup now");
-        }
-        mount.show(MOUNT_POINT);
+        let (_mount, broker, cluster) = start_and_unmount(has_copy).await;
         produce(&cluster, "events", 0, 0..200).await;
         assert_fails(&broker.address, "backup now --stall-timeout-ms 1000", REFUSAL);
         run(&broker.address, "backup now --full");

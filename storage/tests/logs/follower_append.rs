@@ -325,20 +325,22 @@ fn checkpointed_high_watermark_is_capped_at_the_log_end() {
     }
 }
 
+/// A batch of five records in leader epoch 2.
+fn five_records(base: i64) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(base).leader_epoch(2);
+    (0..5).for_each(|_| builder.append(NOW_MS, None, Some(b"v"), &[]));
+    builder.build().to_vec()
+}
+
 /// The leader's log start offset is 7, in the middle of a batch. The leader sends the whole batch, and the follower
 /// must accept it.
 #[test]
 fn log_start_offset_may_be_inside_a_batch() {
     let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(0));
-    let batch = |base: i64| {
-        let mut builder = BatchBuilder::new(base).leader_epoch(2);
-        (0..5).for_each(|_| builder.append(NOW_MS, None, Some(b"v"), &[]));
-        builder.build().to_vec()
-    };
     let (dir, log) = open(&disk, &config(), 0);
     log.reset_to(7).unwrap();
-    assert!(log.append_as_follower(batch(0).into(), 2, NOW_MS).is_err(), "the whole batch was deleted");
-    let sent = [batch(5), batch(10)].concat();
+    assert!(log.append_as_follower(five_records(0).into(), 2, NOW_MS).is_err(), "the whole batch was deleted");
+    let sent = [five_records(5), five_records(10)].concat();
     assert_eq!(log.append_as_follower(sent.clone().into(), 2, NOW_MS).unwrap().log_end_offset, 15);
     log.flush().unwrap();
     drop((dir, log));
@@ -348,19 +350,14 @@ fn log_start_offset_may_be_inside_a_batch() {
     assert!(read_all(&log, 7) == sent);
 }
 
-/// A leader that has lost its log start offset takes that for a second witness of the deletion.
+/// The missing epochs confirm a deletion that only one follower reports to this replica.
 #[test]
 fn deleted_records_have_no_leader_epoch_after_a_crash_that_loses_the_log_start_offset() {
-    let batch = |base: i64| {
-        let mut builder = BatchBuilder::new(base).leader_epoch(2);
-        (0..5).for_each(|_| builder.append(NOW_MS, None, Some(b"v"), &[]));
-        builder.build().to_vec()
-    };
     for is_fetched_after_deletion in [false, true] {
         let disk = SimDisk::default();
         let (dir, log) = open(&disk, &config(), 0);
         log.reset_to(if is_fetched_after_deletion { 7 } else { 5 }).unwrap();
-        log.append_as_follower([batch(5), batch(10)].concat().into(), 2, NOW_MS).unwrap();
+        log.append_as_follower([five_records(5), five_records(10)].concat().into(), 2, NOW_MS).unwrap();
         if !is_fetched_after_deletion {
             log.advance_log_start_offset(7, NOW_MS).unwrap();
         }
