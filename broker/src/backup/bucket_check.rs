@@ -123,11 +123,11 @@ impl BucketCheck {
         if find_tiered_topic(&self.cluster, |_| true).is_none() {
             return Ok(None);
         } else if self.exists(&acceptance).await? {
-            // The other brokers may still have the volume.
+            // Only this broker may have lost the volume, so check again that the others see its objects.
             self.is_disputed.store(true, Ordering::Release);
             return Ok(None);
         }
-        // The metadata may be the older of the two.
+        // This broker's metadata may lag behind the bucket.
         let is_current = |point: &PointKey| point.time_ms == time_ms || point.number > last_number;
         Ok((!self.remote.archive.points(generation).await?.iter().any(is_current)).then_some(acceptance))
     }

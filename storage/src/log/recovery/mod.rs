@@ -213,7 +213,7 @@ pub(crate) fn open(
         let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
-    // The scan has given deleted records their epochs back. That they have none shows a deletion whose checkpoint is lost.
+    // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
     epochs.restrict_to(epochs_start.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end).save(disk, dir)?;
     if last_snapshot > Some(end) {
         remove_snapshots_beyond(disk, dir, end)?;
