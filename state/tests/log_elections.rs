@@ -223,6 +223,37 @@ fn uncommitted_records_of_a_higher_epoch_do_not_beat_a_complete_log() {
     assert_eq!(cluster.outcome(), (1, false));
 }
 
+/// Elects among brokers 1 and 2, which have all committed records, and broker 3, which had left the ISR.
+fn elect_at_version(version: u16, complete: &LogSummary, third: &LogSummary) -> (i32, bool) {
+    let mut cluster = Cluster::stopped();
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+    (1..=3).for_each(|id| cluster.restart(id));
+    (1..=2).for_each(|id| cluster.report(id, complete.clone()));
+    cluster.report(3, third.clone());
+    cluster.outcome()
+}
+
+#[test]
+fn wrong_epoch_at_the_high_watermark_of_a_lagging_replica_does_not_discredit_the_complete_logs() {
+    for (case, complete, lagging) in [
+        ("too high", log(&[(0, 0), (2, 12), (4, 15)], 12, 27), log(&[(2, 11)], 12, 15)),
+        ("too low", log(&[(0, 0), (2, 11), (4, 15)], 10, 27), log(&[(0, 0), (2, 12)], 12, 15)),
+        ("last batch", log(&[(0, 0), (1, 12)], 12, 27), log(&[(0, 0), (1, 11)], 12, 12)),
+        ("uncommitted tail", log(&[(0, 0), (2, 12), (4, 13)], 12, 27), log(&[(2, 11)], 12, 15)),
+    ] {
+        assert_eq!(elect_at_version(4, &complete, &lagging), (1, false), "{case}");
+        assert_eq!(elect_at_version(3, &complete, &lagging), (3, true), "{case}: earlier releases apply the same log");
+    }
+}
+
+#[test]
+fn logs_that_match_only_below_a_high_watermark_lack_committed_records() {
+    for rolled_back in [log(&[(0, 0)], 5, 27), log(&[(0, 0), (2, 10)], 5, 11), log(&[(0, 0), (2, 10), (3, 11)], 5, 27)]
+    {
+        assert_eq!(elect_at_version(4, &rolled_back, &log(&[(0, 0), (2, 10)], 12, 15)), (3, true), "{rolled_back:?}");
+    }
+}
+
 #[test]
 fn a_shorter_log_does_not_replace_a_damaged_one() {
     for (intact_end, leader) in [(60, NO_LEADER), (100, 3)] {

@@ -97,7 +97,7 @@ impl PartitionState {
 
     /// Returns the reports whose logs have every record that any replica knows to be committed. If no log qualifies,
     /// returns all the reports.
-    fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
+    fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>, version: MetadataVersion) -> Vec<&'a LogReport> {
         // An unclean election may have discarded committed records. So ignore the high watermark of a log that ends
         // before that election, unless the replica is trusted (see `is_trusted`).
         let is_current = |report: &&&LogReport| {
@@ -105,14 +105,19 @@ impl PartitionState {
                 || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
         };
         let current_reports = reports.iter().filter(is_current);
-        let committed = current_reports.clone().map(|report| report.log.committed_position()).max();
+        let witness = current_reports.clone().map(|report| &report.log).max_by_key(|log| log.committed_position());
+        // No checksum covers the epoch of the witness's last committed batch, so a later epoch in common counts too.
+        let has_committed = |log: &LogSummary| {
+            witness.is_none_or(|witness| {
+                log.contains(witness.committed_position())
+                    || version >= MetadataVersion::V4 && log.matches_up_to(witness.high_watermark, witness)
+            })
+        };
         // Retention deletes only committed records, so every record below any replica's log start offset was committed,
         // and a complete log must reach that offset. This check also covers logs without records, which have no epoch
         // to compare.
         let deleted_end = current_reports.map(|report| report.log.start).max().unwrap_or(0);
-        let is_consistent = |report: &&LogReport| {
-            report.log.end >= deleted_end && committed.is_none_or(|position| report.log.contains(position))
-        };
+        let is_consistent = |report: &&LogReport| report.log.end >= deleted_end && has_committed(&report.log);
         let consistent: Vec<_> = reports.iter().copied().filter(is_consistent).collect();
         if consistent.is_empty() { reports } else { consistent }
     }
@@ -127,7 +132,7 @@ impl Image {
     /// The most complete of the logs reported so far.
     pub(super) fn best_log(&self, partition: &PartitionState) -> Option<BestLog> {
         let readable = self.active_reports(partition).filter(|report| !report.is_damaged).collect();
-        let reports = partition.consistent_reports(readable);
+        let reports = partition.consistent_reports(readable, self.metadata_version);
         // Of equally complete logs, one that has missed a deletion would bring its records back. What one replica has trimmed
         // on its own does not count.
         let has_missed_deletion = |log: &LogSummary| {

@@ -73,4 +73,15 @@ impl LogSummary {
             epoch => epoch == position.epoch,
         }
     }
+
+    /// Whether some epoch reaches `end` in both logs. Both have then copied the offsets below `end` from that epoch's leader.
+    pub(super) fn matches_up_to(&self, end: i64, other: &LogSummary) -> bool {
+        self.epochs_reaching(end).any(|epoch| other.epochs_reaching(end).any(|other_epoch| other_epoch == epoch))
+    }
+
+    /// The epochs that end at or after `end`.
+    fn epochs_reaching(&self, end: i64) -> impl Iterator<Item = i32> {
+        let ends = self.epochs.iter().skip(1).map(|next| next.start).chain([self.end]);
+        self.epochs.iter().zip(ends).filter(move |(_, epoch_end)| *epoch_end >= end).map(|(entry, _)| entry.epoch)
+    }
 }

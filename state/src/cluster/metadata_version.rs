@@ -19,7 +19,8 @@ impl MetadataVersion {
     pub const V2: MetadataVersion = MetadataVersion(2);
     /// Adds the commands and fields with which nodes join and leave a running cluster, and those of the backup.
     pub const V3: MetadataVersion = MetadataVersion(3);
-    /// Adds mirrors, and lets the log start offset decide between equally complete logs in an election.
+    /// Adds mirrors. In an election, the log start offset decides between equally complete logs, and a wrong epoch at one
+    /// replica's high watermark does not exclude the logs that share a later epoch with it.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

@@ -71,10 +71,19 @@ impl LeaderEpochs {
     /// Returns a checksum of the entries. Kafka's file format has no field for a checksum, so it is stored in the
     /// partition inventory.
     pub(crate) fn checksum(&self) -> u32 {
-        let add = |checksum, (epoch, start): &(i32, i64)| {
-            crc32c::crc32c_append(crc32c::crc32c_append(checksum, &epoch.to_be_bytes()), &start.to_be_bytes())
-        };
-        self.entries.iter().fold(0, add)
+        self.entries.iter().fold(0, add_to_checksum)
+    }
+
+    /// If the entries had `checksum` until further ones were added, returns where the first of those starts.
+    pub(crate) fn start_offset_after(&self, checksum: u32) -> Option<i64> {
+        let mut prefix_checksum = 0;
+        for entry @ (_, start) in &self.entries {
+            if prefix_checksum == checksum {
+                return Some(*start);
+            }
+            prefix_checksum = add_to_checksum(prefix_checksum, entry);
+        }
+        None
     }
 
     fn rows(&self) -> impl ExactSizeIterator<Item = String> {
@@ -200,6 +209,10 @@ impl LeaderEpochs {
         self.unsaved |= first > 0 || moved;
         first > 0 || moved
     }
+}
+
+fn add_to_checksum(checksum: u32, (epoch, start): &(i32, i64)) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c_append(checksum, &epoch.to_be_bytes()), &start.to_be_bytes())
 }
 
 fn path(dir: &Path) -> PathBuf {

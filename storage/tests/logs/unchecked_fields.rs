@@ -278,6 +278,31 @@ fn recovery_does_not_adopt_the_wrong_epoch_of_a_flushed_batch() {
 }
 
 #[test]
+fn recovery_does_not_adopt_a_wrong_epoch_if_a_power_loss_took_the_checksum_of_a_new_one() {
+    for (batch, bit, new_batches) in [0, 5, 6, BATCHES - 1].into_iter().flat_map(|n| [(n, 0, 1), (n, 1, 1), (n, 3, 2)])
+    {
+        let fixture = Fixture::new(10, false);
+        let (segment, position) = fixture.locate(batch);
+        let Fixture { dir, log, path, .. } = fixture;
+        let inventory_path = path.path().join("ottla-partition-inventory");
+        let inventory = fs::read(&inventory_path).unwrap();
+        log.become_leader(6).unwrap();
+        for number in 0..new_batches {
+            log.append_as_leader(keyed_batch(number, 10), 6, AppendOrigin::Client, 1_000).unwrap();
+        }
+        log.flush().unwrap();
+        drop((log, dir));
+        fs::write(&inventory_path, inventory).unwrap();
+        flip_bit(&segment, position + 15, bit);
+        let dir = open_dir(&FaultyDisk::default(), path.path());
+        let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+        let ends = [(4, 12), (5, 24), (6, 24 + 2 * new_batches as i64)];
+        let case = format!("batch {batch}, bit {bit}");
+        assert_eq!([4, 5, 6].map(|epoch| log.end_offset_for_epoch(epoch)), ends.map(Some), "{case}");
+    }
+}
+
+#[test]
 fn a_wrong_epoch_that_recovery_cannot_look_up_costs_only_its_own_batch() {
     for (batch, byte) in (0..BATCHES - 2).flat_map(|batch| [(batch, 12), (batch, 15)]) {
         let fixture = Fixture::new(10, false);

@@ -5,8 +5,6 @@
 
 use std::cell::Cell;
 
-use protocol::records::Batch;
-
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 
 #[derive(Default)]
@@ -17,9 +15,9 @@ pub(crate) struct EpochOutliers {
 
 impl EpochOutliers {
     /// Call this for each batch before its epoch is assigned. The outlier's batch is left for the scrubber to report.
-    pub(super) fn discard_before(&self, batch: &Batch<'_>, epochs: &mut LeaderEpochs) {
-        let ([before, suspect, after], epoch) = (self.recent.get(), batch.partition_leader_epoch());
-        self.recent.set([suspect, after, Some((epoch, batch.base_offset()))]);
+    pub(super) fn discard_before(&self, epoch: i32, base_offset: i64, epochs: &mut LeaderEpochs) {
+        let [before, suspect, after] = self.recent.get();
+        self.recent.set([suspect, after, Some((epoch, base_offset))]);
         let (Some((suspect_epoch, suspect_offset)), Some((after_epoch, _))) = (suspect, after) else { return };
         let is_outlier = [after_epoch, epoch].iter().all(|later| (0..suspect_epoch).contains(later))
             && before.is_none_or(|(before_epoch, _)| before_epoch != suspect_epoch);

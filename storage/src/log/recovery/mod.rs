@@ -59,10 +59,13 @@ pub(crate) struct Checkpointed<'a> {
 impl Checkpointed<'_> {
     /// Returns the stored epochs if they match their checksum, and otherwise none and a rebuild from offset `first`.
     fn confirm_epochs(&self, stored: Option<LeaderEpochs>, first: i64) -> (LeaderEpochs, Option<EpochRebuild>) {
-        match stored {
-            Some(epochs) if self.epochs_checksum.is_none_or(|checksum| checksum == epochs.checksum()) => (epochs, None),
-            unconfirmed => (LeaderEpochs::default(), Some(EpochRebuild::new(unconfirmed.unwrap_or_default(), first))),
-        }
+        let stored = match stored {
+            Some(epochs) if self.epochs_checksum.is_none_or(|sum| sum == epochs.checksum()) => return (epochs, None),
+            other => other.unwrap_or_default(),
+        };
+        let checksum = self.epochs_checksum.filter(|_| self.is_replicated);
+        let confirmed_end = checksum.and_then(|checksum| stored.start_offset_after(checksum)).unwrap_or(0);
+        (LeaderEpochs::default(), Some(EpochRebuild::new(stored, confirmed_end.min(self.recovery_point), first)))
     }
 
     /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose

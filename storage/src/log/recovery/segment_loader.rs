@@ -284,16 +284,18 @@ impl SegmentLoader<'_> {
             if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }
+            let confirmed_epoch = self.epoch_rebuild.and_then(|rebuild| rebuild.confirmed_epoch(batch));
+            let epoch = confirmed_epoch.unwrap_or(batch.partition_leader_epoch());
             if let Some(outliers) = self.epoch_outliers {
-                outliers.discard_before(batch, epochs);
+                outliers.discard_before(epoch, batch.base_offset(), epochs);
             }
             if let Some(rebuild) = self.epoch_rebuild {
-                rebuild.assign_in_gap(epochs, batch);
+                rebuild.assign_in_gap(epochs, batch, epoch);
             }
             match self.next_base {
                 _ if end <= self.confirmed_epochs_end => false,
-                Some(_) => epochs.assign_if_newer(batch.partition_leader_epoch(), batch.base_offset()),
-                None => epochs.assign_after_gap(previous_end, batch.partition_leader_epoch(), batch.base_offset()),
+                Some(_) => epochs.assign_if_newer(epoch, batch.base_offset()),
+                None => epochs.assign_after_gap(previous_end, epoch, batch.base_offset()),
             };
             segment.publish(self.disk, BatchSummary::from_batch(batch), self.config.index_interval_bytes);
             match &mut producers {
