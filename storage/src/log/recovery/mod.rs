@@ -74,10 +74,20 @@ impl Checkpointed<'_> {
         self.expects_manifest && !manifest.reaches(base)
     }
 
-    /// Whether the producer snapshot at `end` is that of a roll, so that a further segment may have existed.
-    fn may_have_rolled(&self, disk: &dyn Disk, dir: &Path, end: i64) -> Result<bool, StorageError> {
+    /// Whether a further segment may have existed: the last producer snapshot is beyond `end`, or is that of a roll at `end`.
+    fn may_lack_segment(
+        &self,
+        disk: &dyn Disk,
+        dir: &Path,
+        end: i64,
+        last_snapshot: Option<i64>,
+        reread_bytes: u64,
+    ) -> Result<bool, StorageError> {
+        if !self.is_replicated || last_snapshot != Some(end) {
+            return Ok(self.is_replicated && last_snapshot > Some(end));
+        }
         let (mut producers, path) = (ProducerStates::new(0), snapshot_path(dir, end));
-        Ok(self.is_replicated
+        Ok(reread_bytes > 0
             && producers.load_with_restart_point(disk, &path)?.is_none()
             && producers.load(disk, &path)?)
     }
@@ -206,10 +216,7 @@ pub(crate) fn open(
     let (end, producers, reread_bytes, is_sealed) =
         open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
     // Only the manifest would show that a segment is missing which is newer than the recovery point.
-    if manifest.is_empty()
-        && (last_snapshot > Some(end) && checkpointed.is_replicated
-            || last_snapshot == Some(end) && reread_bytes > 0 && checkpointed.may_have_rolled(disk, dir, end)?)
-    {
+    if manifest.is_empty() && checkpointed.may_lack_segment(disk, dir, end, last_snapshot, reread_bytes)? {
         before_truncation();
     }
     if end < start {
