@@ -299,10 +299,18 @@ impl LogDir {
         let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
         let has_rebooted = self.has_rebooted;
         let before_truncation = &|| lock(&self.truncations).add(disk, &self.path, Some(partition));
+        let high_watermark = self.shared.checkpoints.high_watermark(partition);
+        let lower_high_watermark = &|offset| {
+            self.shared.checkpoints.lower_high_watermark(partition, offset);
+            // Any crash can leave thousands of logs with an unsaved epoch beyond the recovery point. They share one write.
+            if high_watermark <= recovery_point { self.shared.checkpoints.save(disk) } else { Ok(()) }
+        };
         let checkpointed = Checkpointed {
             clean,
             has_rebooted,
             before_truncation,
+            lower_high_watermark,
+            high_watermark,
             recovery_point,
             log_start_offset,
             epochs_checksum,

@@ -201,6 +201,11 @@ impl Checkpoints {
         recovery_points.set(partition, recovery_points.get(partition).max(offset));
     }
 
+    /// Caps a log's high watermark at `offset`, in memory. [`Checkpoints::save`] writes the file.
+    pub(crate) fn lower_high_watermark(&self, partition: &TopicPartition, offset: i64) {
+        lock(&self.tables).high_watermarks.lower(partition, offset);
+    }
+
     /// Durably caps a log's recovery point, cleaner offset and high watermark at `end`, for a truncation.
     pub(crate) fn truncate(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
         let mut tables = lock(&self.tables);

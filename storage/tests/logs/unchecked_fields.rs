@@ -303,6 +303,38 @@ fn recovery_does_not_adopt_a_wrong_epoch_if_a_power_loss_took_the_checksum_of_a_
 }
 
 #[test]
+fn high_watermark_steps_back_from_an_epoch_that_only_the_batches_show() {
+    // Retention has moved the first epoch's start, and a power loss has taken the file's new checksum.
+    let (intact, trimmed) = (Some("0\n2\n4 0\n5 12\n"), Some("0\n2\n4 2\n5 12\n"));
+    for (epoch_file, flip, committed, expected) in [
+        (intact, Some((11, 1)), 24, 24),
+        (trimmed, None, 24, 24),
+        (trimmed, Some((3, 1)), 24, 24),
+        (trimmed, Some((11, 1)), 24, 20),
+        (trimmed, Some((10, 1)), 24, 20),
+        (trimmed, Some((6, 0)), 14, 10),
+        (None, Some((11, 1)), 24, 20),
+        (None, Some((8, 1)), 18, 14),
+    ] {
+        let fixture = Fixture::new(10, false);
+        fixture.log.set_high_watermark(committed);
+        fixture.dir.checkpoint([&fixture.log].into_iter()).unwrap();
+        flip.into_iter().for_each(|(batch, bit)| fixture.flip(batch, 15, bit));
+        let epoch_path = fixture.locate(0).0.with_file_name("leader-epoch-checkpoint");
+        let Fixture { dir, log, path, .. } = fixture;
+        drop((log, dir));
+        epoch_file.map_or_else(|| fs::remove_file(&epoch_path), |text| fs::write(&epoch_path, text)).unwrap();
+        // The second recovery finds the rebuilt epochs in the file.
+        for recovery in 1..=2 {
+            let dir = open_dir(&FaultyDisk::default(), path.path());
+            let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+            let offsets = (log.checkpointed_high_watermark(), log.log_end_offset());
+            assert_eq!(offsets, (expected, 24), "{epoch_file:?}, flip {flip:?}, recovery {recovery}");
+        }
+    }
+}
+
+#[test]
 fn a_wrong_epoch_that_recovery_cannot_look_up_costs_only_its_own_batch() {
     for (batch, byte) in (0..BATCHES - 2).flat_map(|batch| [(batch, 12), (batch, 15)]) {
         let fixture = Fixture::new(10, false);

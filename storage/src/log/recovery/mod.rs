@@ -11,6 +11,7 @@
 //! The other replicas follow a leader's log start offset and copy its gaps. So a replicated log opens only if some file
 //! accounts for the offsets that it lacks. Losing that evidence costs a repair, and never records.
 
+mod committed_epoch;
 mod epoch_outliers;
 mod epoch_rebuild;
 mod segment_loader;
@@ -31,6 +32,7 @@ use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::{copied_gaps, deletion_marker};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
 use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
+use committed_epoch::CommittedEpochCheck;
 use epoch_outliers::EpochOutliers;
 use epoch_rebuild::EpochRebuild;
 use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
@@ -47,6 +49,8 @@ pub(crate) struct Checkpointed<'a> {
     pub(crate) has_rebooted: bool,
     /// Records that a torn write is about to be removed, or that the last segment may be missing.
     pub(crate) before_truncation: &'a dyn Fn(),
+    pub(crate) lower_high_watermark: &'a dyn Fn(i64) -> Result<(), StorageError>,
+    pub(crate) high_watermark: i64,
     pub(crate) recovery_point: i64,
     pub(crate) log_start_offset: i64,
     /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
@@ -189,6 +193,7 @@ pub(crate) fn open(
     if config.compact && !checkpointed.is_replicated && bases.len() > 2 && checkpointed.is_unlisted(first, manifest) {
         warn_without_manifest(dir);
     }
+    let committed_epoch_check = CommittedEpochCheck::new(checkpointed, stored_epochs.as_ref());
     let (mut epochs, epoch_rebuild) = checkpointed.confirm_epochs(stored_epochs, first);
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
@@ -208,6 +213,7 @@ pub(crate) fn open(
         recovery_point,
         epoch_rebuild: epoch_rebuild.as_ref(),
         epoch_outliers: epoch_outliers.as_ref(),
+        committed_epoch_check: committed_epoch_check.as_ref(),
         confirmed_epochs_end: if are_epochs_confirmed { recovery_point } else { 0 },
         has_rebooted,
         before_truncation,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use protocol::records::Batch;
 use tracing::warn;
 
+use super::committed_epoch::CommittedEpochCheck;
 use super::epoch_outliers::EpochOutliers;
 use super::epoch_rebuild::EpochRebuild;
 use super::torn_tail::InvalidTail;
@@ -39,6 +40,7 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) confirmed_epochs_end: i64,
     /// Not set for an only replica, which would gain nothing and stop serving the outlier's records.
     pub(crate) epoch_outliers: Option<&'a EpochOutliers>,
+    pub(crate) committed_epoch_check: Option<&'a CommittedEpochCheck<'a>>,
     pub(crate) has_rebooted: bool,
     pub(crate) before_truncation: &'a dyn Fn(),
 }
@@ -242,6 +244,9 @@ impl SegmentLoader<'_> {
         } else if end < self.recovery_point {
             self.prepare_truncation(&segment, length, end, "flushed records are missing".to_owned(), length)?;
         }
+        if let Some(check) = self.committed_epoch_check {
+            check.finish(epochs, end)?;
+        }
         epochs.save(self.disk, self.dir)?;
         segment.truncate_stale_index_entries(self.disk)?;
         segment.rewrite_indexes(self.disk)?;
@@ -291,6 +296,9 @@ impl SegmentLoader<'_> {
             }
             if let Some(rebuild) = self.epoch_rebuild {
                 rebuild.assign_in_gap(epochs, batch, epoch);
+            }
+            if let Some(check) = self.committed_epoch_check {
+                check.add_batch(batch.base_offset());
             }
             match self.next_base {
                 _ if end <= self.confirmed_epochs_end => false,
