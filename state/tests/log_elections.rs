@@ -255,6 +255,27 @@ fn logs_that_match_only_below_a_high_watermark_lack_committed_records() {
 }
 
 #[test]
+fn higher_epoch_alone_does_not_beat_in_sync_replicas_with_torn_writes() {
+    let emptied = LogSummary { start: 95, high_watermark: 95, end: 95, epochs: Vec::new() };
+    for (case, torn, third, leaders) in [
+        ("wrong epoch in the last batch", records(100), log(&[(0, 0), (1, 49)], 48, 50), [3, 1]),
+        ("deposed leader", records(100), log(&[(0, 0), (1, 90)], 0, 120), [3, 1]),
+        ("has what they lost", records(100), log(&[(0, 0), (1, 110)], 0, 120), [3, 3]),
+        ("nothing to compare", emptied, log(&[(0, 0), (1, 110)], 0, 120), [3, 3]),
+    ] {
+        for (version, leader) in (3..=4).zip(leaders) {
+            let mut cluster = Cluster::stopped();
+            cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+            (1..=3).for_each(|id| cluster.restart(id));
+            (1..=2).for_each(|id| cluster.send_finding(id, ReplicaFinding::Loss(Loss::Unflushed)));
+            (1..=2).for_each(|id| cluster.report(id, torn.clone()));
+            cluster.report(3, third.clone());
+            assert_eq!(cluster.outcome(), (leader, true), "{case}, version {version}");
+        }
+    }
+}
+
+#[test]
 fn a_shorter_log_does_not_replace_a_damaged_one() {
     for (intact_end, leader) in [(60, NO_LEADER), (100, 3)] {
         let mut cluster = Cluster::stopped();

@@ -145,16 +145,26 @@ impl Image {
             (partition.end_without_uncommitted(&report.log), report.log.end_position(), tie_break)
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
-        // The winner must contain the records of the best trusted replica (see `is_trusted`). Ending in a higher leader
-        // epoch is not enough, because that epoch's records may be a deposed leader's uncommitted writes.
-        let extends_trusted = |report: &&&LogReport| {
-            let Some(end) = trusted.map(|trusted| partition.end_without_uncommitted(&trusted.log)) else { return true };
+        // Without a trusted replica, the candidates that have lost at most their unflushed records take its place.
+        let was_in_sync = |report: &&&LogReport| match trusted {
+            Some(_) => partition.is_trusted(report.broker_id),
+            None => {
+                self.metadata_version >= MetadataVersion::V4
+                    && partition.log_election.candidates.contains(&report.broker_id)
+                    && partition.end_without_uncommitted(&report.log).epoch >= 0
+            }
+        };
+        let in_sync = reports.iter().filter(was_in_sync).max_by_key(rank);
+        // The winner must contain the records of the best replica that was in sync. Ending in a higher leader epoch is not
+        // enough, because that epoch may be corrupt, or its records may be a deposed leader's uncommitted writes.
+        let extends_in_sync = |report: &&&LogReport| {
+            let Some(end) = in_sync.map(|best| partition.end_without_uncommitted(&best.log)) else { return true };
             // If retention has emptied the trusted replica's log, that log has no epoch to compare. In that case
             // require the reported log's high watermark to reach the end of the trusted log.
             let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
-            partition.is_trusted(report.broker_id) || is_comparable && report.log.contains(end)
+            was_in_sync(report) || is_comparable && report.log.contains(end)
         };
-        let best = reports.iter().filter(extends_trusted).max_by_key(rank)?;
+        let best = reports.iter().filter(extends_in_sync).max_by_key(rank)?;
         Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
     }
 
