@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use protocol::Uuid;
 use tracing::warn;
 
+use super::intact_end::IntactEnd;
 use super::{LogDir, PartitionDir};
 use crate::clock::wall_ms;
 use crate::error::StorageError;
@@ -105,12 +106,8 @@ impl LogDir {
     /// Returns the offset after the last intact batch of a log that cannot be opened, or the log's recovery point if
     /// its segments cannot be read.
     pub fn readable_end(&self, partition: &TopicPartition) -> i64 {
-        let dir = self.partition_dir(partition);
-        let readable_tail = segment_bases(&*self.shared.disk, &dir).and_then(|bases| self.readable_tail(&dir, &bases));
-        readable_tail.map_or_else(
-            |_| self.shared.checkpoints.recovery_point_and_log_start(partition).0,
-            |readable_tail| readable_tail.end_offset,
-        )
+        IntactEnd::read(&*self.shared.disk, &self.partition_dir(partition))
+            .map_or_else(|_| self.shared.checkpoints.recovery_point_and_log_start(partition).0, |end| end.offset)
     }
 
     fn readable_tail(&self, dir: &Path, bases: &[i64]) -> Result<ReadableTail, StorageError> {

@@ -3,6 +3,7 @@
 mod boot_id;
 mod data_loss;
 mod incarnations;
+mod intact_end;
 mod journal_damage;
 mod name_claims;
 mod quarantine;

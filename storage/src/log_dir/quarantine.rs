@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::intact_end::IntactEnd;
 use super::retired_dirs::{aside_name, is_aside_name};
 use super::{LogDir, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
 use crate::file_io::remove_records;
 use crate::log::PartitionLog;
+use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::partition_metadata;
 use crate::segment::file_name;
 use crate::segment::intact_batches::{segment_bases, visit_intact};
@@ -137,17 +139,20 @@ impl PartitionLog {
     }
 
     /// Returns the offset after the last intact batch in this log's damaged copies, or 0. Reads the last segment of each.
+    ///
+    /// A copy no longer counts once the log has reached a later leader epoch. The log has then fetched all committed records of
+    /// the copy's epochs, and the copy may be longer by uncommitted ones.
     pub fn damaged_copy_end_offset(&self) -> Result<i64, StorageError> {
         let (disk, mut end_offset) = (&*self.shared.disk, 0);
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
-            if partition_metadata::read(disk, &copy)? == Some(self.topic_id)
-                && let Some(base) = segment_bases(disk, &copy)?.pop()
-            {
-                end_offset = end_offset.max(base);
-                visit_intact(disk, &copy, base, |batch, _| {
-                    end_offset = end_offset.max(batch.next_offset());
-                    ControlFlow::Continue(())
-                })?;
+            if partition_metadata::read(disk, &copy)? != Some(self.topic_id) {
+                continue;
+            }
+            let end = IntactEnd::read(disk, &copy)?;
+            // Either the file or a batch may be corrupt, so take the higher epoch.
+            let saved_epoch = LeaderEpochs::open(disk, &copy)?.and_then(|epochs| epochs.epoch_for_offset(i64::MAX));
+            if end.epoch.max(saved_epoch).is_none_or(|epoch| epoch >= self.last_epoch()) {
+                end_offset = end_offset.max(end.offset);
             }
         }
         Ok(end_offset)

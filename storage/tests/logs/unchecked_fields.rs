@@ -373,6 +373,40 @@ fn a_damaged_copy_yields_no_batch_with_a_wrong_base_offset() {
 }
 
 #[test]
+fn a_wrong_base_offset_does_not_make_a_damaged_log_look_longer() {
+    let flips = (8..BATCHES).flat_map(|batch| [(batch, 7, 6, None, 24), (batch, 5, 7, None, 24)]);
+    // The last batch really starts at 86 if a gap up to there was copied.
+    for (batch, byte, bit, gaps_end, expected) in flips.chain([(BATCHES - 1, 7, 6, Some("86\n"), 88)]) {
+        let fixture = Fixture::new(10, false);
+        fixture.flip(batch, byte, bit);
+        if let Some(text) = gaps_end {
+            fs::write(fixture.locate(batch).0.with_file_name("copied-gaps-end"), text).unwrap();
+        }
+        fixture.dir.release_log(&fixture.log);
+        assert_eq!(fixture.dir.readable_end(&partition(0)), expected, "batch {batch}, byte {byte}");
+        fixture.dir.set_aside_damaged(&partition(0)).unwrap();
+        let log = fixture.dir.open_log(&partition(0), topic_id(1), config()).unwrap();
+        assert_eq!(log.damaged_copy_end_offset().unwrap(), expected, "batch {batch}, byte {byte}");
+    }
+}
+
+#[test]
+fn a_damaged_copy_counts_until_the_log_has_passed_its_last_epoch() {
+    for wrong_epoch_batches in [0..0, 8..BATCHES] {
+        let fixture = Fixture::new(10, false);
+        wrong_epoch_batches.for_each(|batch| fixture.flip(batch, 15, 2));
+        fixture.dir.release_log(&fixture.log);
+        fixture.dir.set_aside_damaged(&partition(0)).unwrap();
+        let log = fixture.dir.open_log(&partition(0), topic_id(1), config()).unwrap();
+        let ends = [4, 5, 6].map(|epoch| {
+            log.append_as_leader(keyed_batch(0, 10), epoch, AppendOrigin::Client, 1_000).unwrap();
+            log.damaged_copy_end_offset().unwrap()
+        });
+        assert_eq!(ends, [24, 24, 0]);
+    }
+}
+
+#[test]
 fn offline_salvage_puts_a_wrong_epoch_back_in_order() {
     for (batch, bit) in (0..BATCHES).flat_map(|batch| [0, 1, 2, 6, 14, 30, 31].map(|bit| (batch, bit))) {
         let fixture = Fixture::new(10, false);
