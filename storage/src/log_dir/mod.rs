@@ -303,7 +303,7 @@ impl LogDir {
         let high_watermark = self.shared.checkpoints.high_watermark(partition);
         let lower_high_watermark = &|offset| {
             self.shared.checkpoints.lower_high_watermark(partition, offset);
-            // Any crash can leave thousands of logs with an unsaved epoch beyond the recovery point. They share one write.
+            // A crash can leave thousands of logs with an unsaved epoch beyond the recovery point, so those wait for the next checkpoint.
             if high_watermark <= recovery_point { self.shared.checkpoints.save(disk) } else { Ok(()) }
         };
         let checkpointed = Checkpointed {
