@@ -301,11 +301,7 @@ impl LogDir {
         let has_rebooted = self.has_rebooted;
         let before_truncation = &|| lock(&self.truncations).add(disk, &self.path, Some(partition));
         let high_watermark = self.shared.checkpoints.high_watermark(partition);
-        let lower_high_watermark = &|offset| {
-            self.shared.checkpoints.lower_high_watermark(partition, offset);
-            // A crash can leave thousands of logs with an unsaved epoch beyond the recovery point, so those wait for the next checkpoint.
-            if high_watermark <= recovery_point { self.shared.checkpoints.save(disk) } else { Ok(()) }
-        };
+        let lower_high_watermark = &|offset| self.shared.checkpoints.lower_high_watermark(disk, partition, offset);
         let checkpointed = Checkpointed {
             clean,
             has_rebooted,

@@ -52,6 +52,8 @@ struct CheckpointTables {
     high_watermarks: OffsetFile,
     /// Partitions that were removed from memory but are still listed in the files.
     stale: BTreeSet<TopicPartition>,
+    /// Whether the file of the high watermarks holds none beyond a recovery point, unlike the table.
+    are_saved_high_watermarks_capped: bool,
 }
 
 /// One offset checkpoint file.
@@ -118,6 +120,7 @@ impl Checkpoints {
             cleaner_offsets: table(CLEANER_OFFSETS_FILE)?,
             high_watermarks: table(HIGH_WATERMARKS_FILE)?,
             stale: BTreeSet::new(),
+            are_saved_high_watermarks_capped: false,
         };
         Ok(Checkpoints { tables: Mutex::new(tables) })
     }
@@ -201,9 +204,20 @@ impl Checkpoints {
         recovery_points.set(partition, recovery_points.get(partition).max(offset));
     }
 
-    /// Caps a log's high watermark at `offset`, in memory. [`Checkpoints::save`] writes the file.
-    pub(crate) fn lower_high_watermark(&self, partition: &TopicPartition, offset: i64) {
-        lock(&self.tables).high_watermarks.lower(partition, offset);
+    /// Durably caps a log's high watermark at `offset`, during its recovery.
+    pub(crate) fn lower_high_watermark(
+        &self,
+        disk: &dyn Disk,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Result<(), StorageError> {
+        let mut tables = lock(&self.tables);
+        tables.high_watermarks.lower(partition, offset);
+        if offset < tables.recovery_points.get(partition) {
+            return tables.write(disk);
+        }
+        // One crash can cause this in thousands of logs, so one write covers all of them until the next checkpoint.
+        tables.save_capped_high_watermarks(disk)
     }
 
     /// Durably caps a log's recovery point, cleaner offset and high watermark at `end`, for a truncation.
@@ -276,8 +290,23 @@ impl CheckpointTables {
     }
 
     fn write(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        self.are_saved_high_watermarks_capped = false;
         self.tables().into_iter().try_for_each(|table| table.write(disk))?;
         self.stale.clear();
+        Ok(())
+    }
+
+    /// Saves each high watermark no further than its recovery point. The table keeps the full values for the next write.
+    fn save_capped_high_watermarks(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if !self.are_saved_high_watermarks_capped {
+            let mut capped = Offsets::new();
+            for (partition, offset) in &self.high_watermarks.offsets {
+                set_offset(&mut capped, partition, self.recovery_points.get(partition).min(*offset));
+            }
+            self.high_watermarks.unsaved = true;
+            write_offsets(disk, &self.high_watermarks.path, &capped)?;
+            self.are_saved_high_watermarks_capped = true;
+        }
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
 mod batch_headers;
+mod committed_epoch;
 mod compaction;
 mod concurrent;
 mod crash_states;

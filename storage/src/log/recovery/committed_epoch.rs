@@ -2,7 +2,8 @@
 //!
 //! An election passes over the logs that lack the epoch at a replica's high watermark, and no checksum covers a batch's epoch.
 //! So if the saved epochs differ there, the high watermark steps back by two batches. Whichever one batch is wrong, an epoch
-//! that reaches the new high watermark is then right: `epoch_outliers.rs` corrects the earlier batches.
+//! that reaches the new high watermark is then right: `epoch_outliers.rs` corrects the earlier batches. It need not step
+//! back beyond a recovery point whose epoch is saved.
 
 use std::cell::Cell;
 
@@ -33,13 +34,18 @@ impl<'a> CommittedEpochCheck<'a> {
         }
     }
 
-    /// Call this before the `recovered` epochs of a log that ends at `end` are saved. The next recovery trusts them.
-    pub(super) fn finish(&self, recovered: &LeaderEpochs, end: i64) -> Result<(), StorageError> {
-        let last_committed = self.checkpointed.high_watermark.min(end) - 1;
-        let is_confirmed = recovered.epoch_for_offset(last_committed) == self.stored.epoch_for_offset(last_committed);
+    /// Call this before the epochs that were `recovered` up to `end` are saved. The next recovery trusts them.
+    pub(super) fn before_save(&self, recovered: &LeaderEpochs, end: i64) -> Result<(), StorageError> {
+        let Checkpointed { high_watermark, recovery_point, lower_high_watermark, .. } = self.checkpointed;
+        let is_confirmed = |end: i64| recovered.epoch_for_offset(end - 1) == self.stored.epoch_for_offset(end - 1);
+        let committed_end = high_watermark.min(end);
         match self.last_bases.get().into_iter().flatten().next() {
-            Some(offset) if !is_confirmed => (self.checkpointed.lower_high_watermark)(offset),
-            _ => Ok(()),
+            Some(_) if is_confirmed(committed_end) => Ok(()),
+            Some(offset) if recovery_point < committed_end && is_confirmed(recovery_point) => {
+                lower_high_watermark(offset.max(recovery_point))
+            }
+            Some(offset) => lower_high_watermark(offset),
+            None => Ok(()),
         }
     }
 }

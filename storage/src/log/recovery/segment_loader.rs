@@ -175,11 +175,19 @@ impl SegmentLoader<'_> {
         }
         // Do not save leader epochs that are still being rebuilt: after a crash, the partial file would look complete.
         if self.epoch_rebuild.is_none() {
-            epochs.save(self.disk, self.dir)?;
+            self.save_epochs(epochs, end)?;
         }
         segment.finish_index_rebuild(self.disk)?;
         self.disk.sync_dir(self.dir).map_err(StorageError::io("flush", self.dir))?;
         Ok(Arc::new(segment))
+    }
+
+    /// Saves the epochs after a scan up to offset `end`.
+    fn save_epochs(&self, epochs: &mut LeaderEpochs, end: i64) -> Result<(), StorageError> {
+        if let Some(check) = self.committed_epoch_check {
+            check.before_save(epochs, end)?;
+        }
+        epochs.save(self.disk, self.dir)
     }
 
     /// Rebuilds a segment's transaction index. The aborted transactions may have started in earlier segments.
@@ -244,10 +252,7 @@ impl SegmentLoader<'_> {
         } else if end < self.recovery_point {
             self.prepare_truncation(&segment, length, end, "flushed records are missing".to_owned(), length)?;
         }
-        if let Some(check) = self.committed_epoch_check {
-            check.finish(epochs, end)?;
-        }
-        epochs.save(self.disk, self.dir)?;
+        self.save_epochs(epochs, end)?;
         segment.truncate_stale_index_entries(self.disk)?;
         segment.rewrite_indexes(self.disk)?;
         if segment.size() < length {
