@@ -361,3 +361,28 @@ fn replica_that_missed_a_deletion_loses_a_tie() {
         assert_eq!(cluster.outcome(), (leader, false), "version {version}, starts {starts:?}");
     }
 }
+
+#[test]
+fn out_of_sync_replica_loses_a_tie_to_the_only_one_that_has_seen_a_deletion() {
+    let committed = |end| log(&[(0, 0)], 100, end);
+    let (trimmed, emptied) =
+        (LogSummary { start: 50, ..committed(100) }, LogSummary { start: 100, ..log(&[], 100, 100) });
+    for (version, out_of_sync_end, in_sync, leader) in [
+        (4, 100, &trimmed, 3),
+        (4, 100, &emptied, 3),
+        (4, 100, &committed(100), 1),
+        // The longer log may have committed records that the other has lost unnoticed.
+        (4, 101, &trimmed, 1),
+        (4, 101, &emptied, 1),
+        (3, 100, &trimmed, 1),
+    ] {
+        let mut cluster = Cluster::new(&[1, 2, 3], "1");
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+        (1..=3).for_each(|id| cluster.fence(id));
+        (1..=3).for_each(|id| cluster.restart(id));
+        cluster.report(1, committed(out_of_sync_end));
+        cluster.report(2, committed(100));
+        cluster.report(3, in_sync.clone());
+        assert_eq!(cluster.outcome(), (leader, false), "version {version}, end {out_of_sync_end}, {in_sync:?}");
+    }
+}

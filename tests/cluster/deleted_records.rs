@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use client::{Acks, OutgoingRecord, Producer};
 use protocol::ErrorCode;
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use protocol::records::Codec;
+use protocol::records::{Codec, batches};
 use test_support::partition_reader::read_partition;
 use test_support::supervisor::{Supervisor, request};
 use test_support::topics::current_record_of_size;
@@ -77,10 +77,35 @@ async fn deletion_survives_when_the_followers_return_first() {
     assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
 }
 
+/// Repeats the last batch of a node that has crashed, as a write that no follower has fetched. Returns the new end offset.
+fn add_unreplicated_record(nodes: &Supervisor, id: i32) -> i64 {
+    let segment = segment_paths(&nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"))).pop().unwrap();
+    let bytes = fs::read(&segment).unwrap();
+    let last = batches(&bytes).last().unwrap().unwrap();
+    let base_offset = last.next_offset().to_be_bytes();
+    fs::write(segment, [&bytes, &base_offset[..], &last.as_bytes()[base_offset.len()..]].concat()).unwrap();
+    last.next_offset() + 1
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn elected_replica_repeats_each_deletion_that_it_missed() {
+async fn replica_that_missed_a_deletion_does_not_win_against_an_emptied_log() {
     let (mut nodes, end) = start_with_records().await;
     nodes.node(1).stop();
+    until_state(&mut nodes, 2, |leader, isr| leader == 2 && isr.len() == 2).await;
+    nodes.wait_until("the records are deleted", async |nodes| delete_below(nodes, 2, end, 4_000).await).await;
+    nodes.kill_all();
+    [1, 3].into_iter().for_each(|id| nodes.node(id).start());
+    until_state(&mut nodes, 1, |leader, isr| leader > 0 && isr.contains(&1) && isr.contains(&3)).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, end..end);
+    // Node 1 might have crashed before it had repeated the deletion as the leader.
+    assert!(!nodes.nodes[&1].log().contains("deleted the records that an earlier leader had deleted"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn elected_replica_repeats_each_deletion_that_it_missed() {
+    let (mut nodes, _) = start_with_records().await;
+    nodes.node(1).kill();
+    let end = add_unreplicated_record(&nodes, 1);
     until_state(&mut nodes, 2, |leader, isr| leader == 2 && isr.len() == 2).await;
     nodes.wait_until("some records are deleted", async |nodes| delete_below(nodes, 2, 2, 4_000).await).await;
     let checkpoint = nodes.node(3).data_dir.join("log-start-offset-checkpoint");
@@ -89,7 +114,7 @@ async fn elected_replica_repeats_each_deletion_that_it_missed() {
     nodes.kill_all();
     fs::write(checkpoint, outdated).unwrap();
     [1, 3].into_iter().for_each(|id| nodes.node(id).start());
-    // Both logs end at the same offset, so the preferred replica wins.
+    // The longer log wins.
     until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, 2..end);
     nodes.node(2).start();

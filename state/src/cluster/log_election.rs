@@ -133,16 +133,9 @@ impl Image {
     pub(super) fn best_log(&self, partition: &PartitionState) -> Option<BestLog> {
         let readable = self.active_reports(partition).filter(|report| !report.is_damaged).collect();
         let reports = partition.consistent_reports(readable, self.metadata_version);
-        // Of equally complete logs, one that has missed a deletion would bring its records back. What one replica has trimmed
-        // on its own does not count.
-        let has_missed_deletion = |log: &LogSummary| {
-            self.metadata_version >= MetadataVersion::V4
-                && self.active_reports(partition).filter(|other| other.log.start > log.start).count() >= 2
-        };
         let rank = |report: &&&LogReport| {
             let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
-            let tie_break = Reverse((has_missed_deletion(&report.log), preference));
-            (partition.end_without_uncommitted(&report.log), report.log.end_position(), tie_break)
+            (partition.end_without_uncommitted(&report.log), report.log.end_position(), Reverse(preference))
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
         // Without a trusted replica, the candidates that have lost at most their unflushed records take its place.
@@ -164,8 +157,23 @@ impl Image {
             let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
             was_in_sync(report) || is_comparable && report.log.contains(end)
         };
-        let best = reports.iter().filter(extends_in_sync).max_by_key(rank)?;
+        let mut best = reports.iter().filter(extends_in_sync).max_by_key(rank)?;
+        if self.has_missed_deletion(partition, best) {
+            // It would bring the records back if it restarted before it has repeated the deletion.
+            let can_replace =
+                |other: &&&LogReport| other.log.has_same_end(&best.log) && !self.has_missed_deletion(partition, other);
+            best = reports.iter().filter(extends_in_sync).filter(can_replace).max_by_key(rank).unwrap_or(best);
+        }
         Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
+    }
+
+    /// Whether other logs start later. One replica may have trimmed its log on its own, so a single one counts only if it was
+    /// in sync and that of `report` was not.
+    fn has_missed_deletion(&self, partition: &PartitionState, report: &LogReport) -> bool {
+        let is_electable = |report: &LogReport| partition.electable_replicas().any(|id| id == report.broker_id);
+        let later = || self.active_reports(partition).filter(|other| other.log.start > report.log.start);
+        self.metadata_version >= MetadataVersion::V4
+            && (later().count() >= 2 || !is_electable(report) && later().any(is_electable))
     }
 
     /// The replicas without a usable log report: their broker is inactive or has not reported yet. Replicas on

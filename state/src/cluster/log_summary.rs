@@ -49,6 +49,11 @@ impl LogSummary {
         self.position_at(self.end)
     }
 
+    /// Whether this log ends like `other`. If all its records are deleted, it has no epoch, so only the offsets are compared.
+    pub(super) fn has_same_end(&self, other: &LogSummary) -> bool {
+        self.end_position() == other.end_position() || self.start == self.end && self.end == other.end
+    }
+
     /// The end of the records that the replica knows to be committed.
     pub(super) fn committed_position(&self) -> LogPosition {
         self.position_at(self.high_watermark)

@@ -2,7 +2,7 @@
 //!
 //! The leader acknowledges once every replica that could be elected on its own has saved the new log start offset, and
 //! no other joins the ISR without it. A replica that was out of sync can still win an election against one of those, if
-//! their logs end at the same offset, or take over from one that has lost its checkpoint. It then adopts the log start offset from
+//! its log is longer, or take over from one that has lost its checkpoint. It then adopts the log start offset from
 //! the first of them that has it. A replica that was in sync but has lost its checkpoint adopts an offset only if two others have
 //! it, or one and its own leader epochs, so that what one trimmed on its own does not spread.
 
