@@ -240,6 +240,46 @@ fn tombstone_is_kept_for_delete_retention_ms_after_the_first_pass() {
     assert_eq!(log.log_start_offset(), 0);
 }
 
+/// The copy has every record, so nothing shows that it is older than the cleaner's checkpoint.
+#[test]
+fn deleted_keys_stay_deleted_in_a_copy_from_before_their_compaction() {
+    const KEY_COUNT: usize = 2_000;
+    // The smaller map cannot hold all tombstones at once.
+    for map_bytes in [MAP_BYTES, 0] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let open = || open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
+        let close = |(dir, log): (LogDir, PartitionLog)| {
+            log.close().unwrap();
+            dir.close_clean(std::iter::once(&log)).unwrap();
+        };
+        let (dir, log) = open();
+        for value in [Some("old"), None] {
+            (0..KEY_COUNT).for_each(|key| put(&log, &format!("key {key}"), value, 0));
+        }
+        put(&log, "key 7", Some("new"), 0);
+        roll(&log, 0);
+        close((dir, log));
+        let copy: Vec<_> = files(path.path(), "").into_iter().map(|file| (fs::read(&file).unwrap(), file)).collect();
+
+        let (dir, log) = open();
+        let cleaned_offset = log.compact(0, MAP_BYTES, &NoThrottle).unwrap().unwrap().end_offset;
+        close((dir, log));
+        files(path.path(), "").iter().for_each(|file| fs::remove_file(file).unwrap());
+        copy.iter().for_each(|(bytes, file)| fs::write(file, bytes).unwrap());
+
+        let (_dir, log) = open();
+        assert_eq!((log.cleaned_offset(), keys(&log).len()), (cleaned_offset, 2 * KEY_COUNT + 2));
+        for pass in 1..=5 {
+            roll(&log, pass * RETENTION_MS);
+            log.compact(pass * RETENTION_MS, map_bytes, &NoThrottle).unwrap().unwrap();
+            assert!(log.cleaned_offset() >= cleaned_offset);
+        }
+        let remaining = keys(&log);
+        assert_eq!(remaining.len(), 3, "with a map of {map_bytes} bytes");
+        assert_eq!(remaining, ["key 7", "roll", "roll"]);
+    }
+}
+
 #[test]
 fn last_committed_batch_of_a_producer_outlasts_an_uncommitted_one() {
     let (disk, path) = (FaultyDisk::default(), tempdir());

@@ -8,6 +8,9 @@
 //! after that time drops the tombstone. A consumer that lags by less than `delete.retention.ms` therefore sees every
 //! deletion. Transaction markers are removed the same way (`transactions.rs`). Nothing at or after the first open
 //! transaction is modified.
+//!
+//! The checkpoint that says where the dirty part starts is stored apart from the segments, which may be an older copy. So the
+//! first pass after a log is opened also maps the tombstones in the clean part. Otherwise a value could outlast its tombstone.
 
 mod offset_map;
 mod rewrite;
@@ -28,7 +31,7 @@ use super::PartitionLog;
 use crate::error::StorageError;
 use crate::mutex::lock;
 use crate::segment::Segment;
-use offset_map::OffsetMap;
+use offset_map::{MapRange, OffsetMap};
 use rewrite::{RewriteOutcome, Rewriter};
 use transactions::CleanerTransactions;
 
@@ -78,6 +81,8 @@ pub(crate) struct CleanerState {
     running: Mutex<()>,
     /// All offsets below this one are compacted.
     pub(crate) cleaned_offset: AtomicI64,
+    /// Passes since the log was opened have mapped the tombstones below this offset.
+    confirmed_offset: AtomicI64,
     /// The number of threads that are waiting to abort the pass.
     abort_waiters: AtomicU32,
 }
@@ -87,6 +92,7 @@ impl CleanerState {
         CleanerState {
             running: Mutex::new(()),
             cleaned_offset: AtomicI64::new(cleaned_offset),
+            confirmed_offset: AtomicI64::new(0),
             abort_waiters: AtomicU32::new(0),
         }
     }
@@ -180,9 +186,11 @@ impl PartitionLog {
         let (mut map, written_end) = (OffsetMap::new(map_bytes), self.log_end_offset());
         let segments = self.segments();
         let count_below = |end| segments.partition_point(|segment| segment.base_offset() < end);
-        let dirty = &segments[count_below(range.start + 1).saturating_sub(1)..=count_below(range.end)];
-        let Some(end) = self.build_map(&mut map, dirty, &range, throttle)? else { return Ok(None) };
-        if end <= range.start {
+        let start = self.cleaner.confirmed_offset.load(Ordering::Acquire).max(self.log_start_offset()).min(range.start);
+        let range = MapRange { offsets: start..range.end, dirty_start: range.start };
+        let mapped = &segments[count_below(start + 1).saturating_sub(1)..=count_below(range.offsets.end)];
+        let Some(end) = self.build_map(&mut map, mapped, &range, throttle)? else { return Ok(None) };
+        if end <= start {
             return Ok(None);
         }
         let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
@@ -219,9 +227,13 @@ impl PartitionLog {
                 Err(error) => return Err(error),
             }
         }
-        self.cleaner.cleaned_offset.store(end, Ordering::Release);
-        self.shared.checkpoints.set_cleaned_offset(&*self.shared.disk, &self.partition, end)?;
-        debug!(partition = %self.partition, end_offset = stats.end_offset, "cleaner checkpoint advanced");
+        self.cleaner.confirmed_offset.store(end, Ordering::Release);
+        // The tombstones in the clean part may have filled the map.
+        if end > range.dirty_start {
+            self.cleaner.cleaned_offset.store(end, Ordering::Release);
+            self.shared.checkpoints.set_cleaned_offset(&*self.shared.disk, &self.partition, end)?;
+            debug!(partition = %self.partition, end_offset = end, "cleaner checkpoint advanced");
+        }
         Ok(Some(stats))
     }
 

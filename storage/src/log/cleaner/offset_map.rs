@@ -7,7 +7,7 @@
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 
-use protocol::records::Batch;
+use protocol::records::{Batch, Record};
 use tracing::warn;
 
 use super::PassThrottle;
@@ -107,24 +107,37 @@ impl OffsetMap {
     }
 }
 
+/// The records that a pass maps.
+pub(super) struct MapRange {
+    pub(super) offsets: Range<i64>,
+    /// Below this offset, only tombstones are mapped.
+    pub(super) dirty_start: i64,
+}
+
+impl MapRange {
+    fn contains(&self, record: &Record<'_>) -> bool {
+        self.offsets.contains(&record.offset) && (record.offset >= self.dirty_start || record.value.is_none())
+    }
+}
+
 impl PartitionLog {
-    /// Reads dirty segments into the map until it is full. Returns the end of the covered offset range, or `None` if
+    /// Reads segments into the map until it is full. Returns the end of the covered offset range, or `None` if
     /// the compaction pass must abort. The last of `segments` is not read; it only supplies the end offset of the
     /// segment before it.
     pub(super) fn build_map(
         &self,
         map: &mut OffsetMap,
         segments: &[Arc<Segment>],
-        range: &Range<i64>,
+        range: &MapRange,
         throttle: &PassThrottle<'_>,
     ) -> Result<Option<i64>, StorageError> {
-        let disk = &*self.shared.disk;
+        let (disk, Range { start, end }) = (&*self.shared.disk, range.offsets.clone());
         let mut transactions = CleanerTransactions::default();
         for pair in segments.windows(2) {
             let segment = &pair[0];
             let opened = transactions
-                .load_aborted(self, segment.base_offset().max(range.start), pair[1].base_offset())
-                .and_then(|()| segment.position_before(disk, range.start))
+                .load_aborted(self, segment.base_offset().max(start), pair[1].base_offset())
+                .and_then(|()| segment.position_before(disk, start))
                 .and_then(|from| Ok((segment.note_damage(segment.file(disk))?, from)));
             let (file, from) = match opened {
                 // Retention has deleted the segment.
@@ -133,8 +146,8 @@ impl PartitionLog {
             };
             let mut stop = None;
             segment.scan_verified(&*file, from, |batch| {
-                stop = if batch.base_offset() >= range.end {
-                    Some(StopReason::Full(range.end))
+                stop = if batch.base_offset() >= end {
+                    Some(StopReason::Full(end))
                 } else if !throttle.throttle(batch.size_bytes() as u64) {
                     Some(StopReason::Cancelled)
                 } else if should_skip_keys(&mut transactions, batch) {
@@ -151,7 +164,7 @@ impl PartitionLog {
                 Some(StopReason::Full(end)) => return Ok(Some(end)),
             }
         }
-        Ok(Some(range.end))
+        Ok(Some(end))
     }
 }
 
@@ -175,8 +188,8 @@ fn should_skip_keys(transactions: &mut CleanerTransactions, batch: &Batch<'_>) -
 }
 
 /// Adds the keys of a batch, unless the map is full.
-fn add_batch(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &PartitionLog) -> Option<StopReason> {
-    if batch.last_offset() < range.start || batch.record_count() == 0 {
+fn add_batch(map: &mut OffsetMap, batch: &Batch<'_>, range: &MapRange, log: &PartitionLog) -> Option<StopReason> {
+    if batch.last_offset() < range.offsets.start || batch.record_count() == 0 {
         return None;
     }
     let records = match decompress(batch, log.shared.limits.decompress_bytes, log.path()) {
@@ -192,7 +205,7 @@ fn add_batch(map: &mut OffsetMap, batch: &Batch<'_>, range: &Range<i64>, log: &P
             return None;
         }
     };
-    for record in records.iter().map_while(Result::ok).filter(|record| range.contains(&record.offset)) {
+    for record in records.iter().map_while(Result::ok).filter(|record| range.contains(record)) {
         if let Some(key) = record.key
             && !map.put(key, record.offset)
         {

@@ -14,6 +14,16 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a reader that is behind never learns of a deletion",
     },
     Mutant {
+        name: "cleaner-checkpoint-trusted",
+        file: "storage/src/log/cleaner/mod.rs",
+        find: "confirmed_offset: AtomicI64::new(0),",
+        replace: "confirmed_offset: AtomicI64::new(cleaned_offset),",
+        package: "storage",
+        target: "logs",
+        test: "compaction::deleted_keys_stay_deleted_in_a_copy_from_before_their_compaction",
+        consequence: "a deleted key returns",
+    },
+    Mutant {
         name: "last-record-of-a-key-dropped",
         file: "storage/src/log/cleaner/rewrite.rs",
         find: "is_none_or(|last| last <= record.offset)",
