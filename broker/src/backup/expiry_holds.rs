@@ -10,6 +10,8 @@ use tokio::time::Instant;
 
 /// Ends the hold of a restore that failed before it created its topic.
 const HOLD_TIME: Duration = Duration::from_secs(60);
+/// No topic has this name, so only time ends its hold.
+const UNKNOWN_TOPIC: &str = "";
 
 type Deadlines = BTreeMap<String, Instant>;
 
@@ -23,6 +25,11 @@ impl ExpiryHolds {
         let mut deadlines = self.0.lock().await;
         deadlines.retain(|_, deadline| *deadline > Instant::now());
         deadlines.insert(topic.to_owned(), Instant::now() + HOLD_TIME);
+    }
+
+    /// Stands in for the holds that this broker's predecessor as coordinator had. It at most doubles a short `retention`.
+    pub(super) async fn inherit(&self, retention: Duration) {
+        self.0.lock().await.insert(UNKNOWN_TOPIC.to_owned(), Instant::now() + HOLD_TIME.min(retention));
     }
 
     /// Returns the guard under which restore points may be deleted, unless a hold is in effect.
@@ -49,5 +56,17 @@ mod tests {
         assert!(holds.lock(|_| false).await.is_none());
         tokio::time::advance(HOLD_TIME).await;
         assert!(holds.lock(|_| false).await.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn new_coordinator_waits_for_restores_that_it_does_not_know() {
+        let (holds, second) = (ExpiryHolds::default(), Duration::from_secs(1));
+        for (retention, wait) in [(10 * HOLD_TIME, HOLD_TIME), (5 * second, 5 * second)] {
+            holds.inherit(retention).await;
+            tokio::time::advance(wait - second).await;
+            assert!(holds.lock(|topic| topic == "orders").await.is_none());
+            tokio::time::advance(second).await;
+            assert!(holds.lock(|topic| topic == "orders").await.is_some());
+        }
     }
 }

@@ -20,12 +20,20 @@ const GENERATION_CHECKS: [Activity; 3] = [Activity::PrefixCheck, Activity::Branc
 
 pub(super) async fn run(backup: Arc<Backup>) {
     let (config, problems) = (backup.cluster.config().backup.clone(), &backup.remote.problems);
-    let interval = INTERVAL_MAX.min(Duration::from_millis(config.retention_ms.unsigned_abs() / 4));
+    let retention = Duration::from_millis(config.retention_ms.unsigned_abs());
+    let interval = INTERVAL_MAX.min(retention / 4);
     let check_interval = interval.min(config.interval * CHECK_POINTS);
     let (mut sweep_due, mut check_due) = (Instant::now(), Instant::now());
+    let mut was_coordinator = false;
     loop {
         sleep(config.interval.min(interval)).await;
-        if !backup.is_coordinator() {
+        let is_coordinator = backup.is_coordinator();
+        // A single node's restores end with its process.
+        if is_coordinator && !was_coordinator && backup.cluster.image().brokers().count() > 1 {
+            backup.expiry_holds.inherit(retention).await;
+        }
+        was_coordinator = is_coordinator;
+        if !is_coordinator {
             let own = [Activity::Sweep, Activity::Audit].into_iter().chain(GENERATION_CHECKS);
             own.for_each(|activity| problems.clear(activity, ""));
             (sweep_due, check_due) = (Instant::now(), Instant::now());
