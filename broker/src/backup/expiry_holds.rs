@@ -27,7 +27,7 @@ impl ExpiryHolds {
         deadlines.insert(topic.to_owned(), Instant::now() + HOLD_TIME);
     }
 
-    /// Stands in for the holds that this broker's predecessor as coordinator had. It at most doubles a short `retention`.
+    /// Assumes a hold, because a new coordinator does not know those of the previous one. It lasts at most `retention`.
     pub(super) async fn inherit(&self, retention: Duration) {
         self.0.lock().await.insert(UNKNOWN_TOPIC.to_owned(), Instant::now() + HOLD_TIME.min(retention));
     }
