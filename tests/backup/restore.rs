@@ -129,10 +129,33 @@ async fn a_topic_restore_does_not_start_from_a_point_that_is_being_deleted() {
     wait_until("the point expires", || store.has_begun_to_delete(&point));
     let refused = try_run(&broker.address, &format!("backup restore-topic orders --at {time} --as copy"), "");
     // On a slow machine the point is gone while the restore is being planned, or before that.
-    let reasons = ["has just expired", "is missing", "Found no restore point"];
+    let reasons = ["has expired", "is missing", "Found no restore point"];
     let has_reason = reasons.iter().any(|reason| String::from_utf8_lossy(&refused.stderr).contains(reason));
     assert!(!refused.status.success() && has_reason, "{refused:?}");
     assert!(!run(&broker.address, "topic list").contains("copy"), "{refused:?}");
+}
+
+#[tokio::test]
+async fn a_topic_is_restored_from_an_expired_point_that_was_put_back() {
+    let (store, url) = store();
+    let (broker, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    run(&broker.address, "backup now");
+    let objects: Vec<_> = store.keys().into_iter().filter_map(|key| Some((store.object(&key)?, key))).collect();
+    let (_, point) = objects.iter().rfind(|(_, key)| key.contains("/points/")).unwrap();
+    let generation = point.rsplit('/').nth(1).unwrap();
+    run(&broker.address, "topic delete orders");
+    let broker = broker.restart_with(&[FREQUENT_POINTS, SHORT_RETENTION]);
+    wait_until("the point is deleted", || store.object(point).is_none());
+
+    let (broker, cluster) = connect(broker.restart_with(&["ottla.backup.retention.ms=86400000"])).await;
+    objects.iter().for_each(|(content, key)| store.set_object(key, content.clone()));
+    let time = archive::format_time(point.rsplit('-').next().unwrap().parse().unwrap());
+    let (command, remedy) = (format!("backup restore-topic orders --at {time}"), format!("--generation {generation}"));
+    assert_fails(&broker.address, &command, &remedy);
+    run(&broker.address, &format!("{command} {remedy}"));
+    assert_records(&cluster, "orders", 0..10).await;
 }
 
 #[tokio::test]

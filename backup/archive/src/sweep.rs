@@ -42,34 +42,37 @@ impl Expiry {
 
 impl Archive {
     /// Deletes what `generation` does not need in order to be restored to any time within the retention, and what its
-    /// descendants do not need either. Drops `points_guard` once no further restore point will be deleted.
-    pub async fn sweep(
+    /// descendants do not need either. `confirm` is first given the oldest point that stays. If it refuses, nothing is
+    /// deleted and the result is `None`.
+    pub async fn sweep<F: Future<Output = bool>>(
         &self,
         catalog: &Catalog,
         generation: &str,
         expiry: Expiry,
-        points_guard: impl Sized,
-    ) -> Result<SweepReport, ArchiveError> {
+        confirm: impl FnOnce(PointKey) -> F,
+    ) -> Result<Option<SweepReport>, ArchiveError> {
         let (points, descendants) =
             (catalog.points(generation), self.descendants(catalog, generation, expiry.now_ms).await?);
         let mut report = SweepReport { waits_for: descendants.unknown.clone(), ..Default::default() };
         if points.is_empty() || report.waits_for.is_some() {
-            return Ok(report);
+            return Ok(Some(report));
         }
         let oldest = self.references(&points[expiry.expired_count(points)]).await?;
+        if !confirm(oldest.point.clone()).await {
+            return Ok(None);
+        }
         let sources = descendants.known.iter().filter(|descendant| descendant.is_restoring());
         let kept: Vec<&References> = sources.map(|descendant| &descendant.references).chain([&oldest]).collect();
         let expired = |point, is_used| Deletion::ExpiredObject { point, oldest_point: oldest.point.number, is_used };
         let point_reason = |key: &PointKey| expired(key.number, kept.iter().any(|kept| kept.point == *key));
         self.delete_points(points, &point_reason, &mut report).await?;
-        drop(points_guard);
         let shared_reason = |key: &str| {
             Some(expired(shared_point_number(key)?, kept.iter().any(|kept| kept.shared_keys.contains(key))))
         };
         self.delete_objects(&format!("shared/{generation}"), &shared_reason, &mut report).await?;
         self.delete_slices(generation, &|slice| oldest.expiry_of(slice, descendants.need(slice)), &mut report).await?;
         self.sweep_deleted(catalog, catalog.ancestors(generation), expiry.now_ms, &mut report).await?;
-        Ok(report)
+        Ok(Some(report))
     }
 
     /// Deletes the slices that are no longer needed of those `generations` that have been deleted.

@@ -100,7 +100,7 @@ impl Writer {
 
     async fn sweep(&self, retention_ms: i64, now_ms: i64) -> Vec<PointKey> {
         let (archive, expiry) = (&self.archive, Expiry { retention_ms, interval_ms: 1, now_ms });
-        archive.sweep(&archive.catalog().await.unwrap(), &self.generation, expiry, ()).await.unwrap();
+        archive.sweep(&archive.catalog().await.unwrap(), &self.generation, expiry, async |_| true).await.unwrap();
         archive.points(&self.generation).await.unwrap()
     }
 
@@ -264,6 +264,22 @@ async fn a_clock_that_was_ahead_neither_deletes_the_history_nor_stops_expiry() {
         newest = writer.take_point().await;
     }
     assert_eq!(writer.sweep(160, newest.time_ms).await[0].time_ms, newest.time_ms - 160);
+}
+
+#[tokio::test]
+async fn a_sweep_that_is_not_confirmed_deletes_nothing() {
+    let mut writer = Writer::new();
+    writer.take_point().await;
+    let (newest, archive) = (writer.take_point().await, &writer.archive);
+    let before = archive.catalog().await.unwrap();
+    let expiry = Expiry { retention_ms: 0, interval_ms: 1, now_ms: i64::MAX };
+    let refuse = async |oldest| {
+        assert_eq!(oldest, newest);
+        false
+    };
+    assert_eq!(archive.sweep(&before, &writer.generation, expiry, refuse).await.unwrap(), None);
+    assert_eq!(archive.catalog().await.unwrap().points(&writer.generation), before.points(&writer.generation));
+    assert_eq!(writer.sweep(0, i64::MAX).await, [newest]);
 }
 
 #[tokio::test]

@@ -9,7 +9,6 @@ mod attempt;
 mod audit;
 mod bucket_check;
 mod error;
-mod expiry_holds;
 mod generation;
 mod log_reader;
 mod participant;

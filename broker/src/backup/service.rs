@@ -8,7 +8,6 @@ use protocol::ErrorCode;
 use tokio::sync::{Mutex, watch};
 
 use super::error::BackupError;
-use super::expiry_holds::ExpiryHolds;
 use super::participant::Participant;
 use super::peers::{active_brokers, send_to_peer};
 use super::slices::Uploader;
@@ -30,7 +29,6 @@ pub(crate) struct Backup {
     pub(super) own_point: std::sync::Mutex<(i64, bool)>,
     /// The newest restore point that this broker has audited. The lock serializes the audits.
     pub(super) audited: Mutex<Option<PointKey>>,
-    pub(super) expiry_holds: ExpiryHolds,
 }
 
 impl Backup {
@@ -46,7 +44,6 @@ impl Backup {
             requested_after_ms: watch::Sender::new(0),
             own_point: Default::default(),
             audited: Mutex::default(),
-            expiry_holds: ExpiryHolds::default(),
         }))
     }
 
@@ -114,10 +111,6 @@ impl Backup {
             }
             Request::CheckTiers { partitions, reads_records } => {
                 self.request_tier_checks(partitions.as_deref(), *reads_records);
-                Ok(Response::Done)
-            }
-            Request::HoldExpiry { topic } => {
-                self.expiry_holds.hold(topic).await;
                 Ok(Response::Done)
             }
         }

@@ -46,8 +46,6 @@ pub(super) enum Request {
     /// Has the broker compare its replicas with tiered storage, and upload what is lost there. With `None` it checks all
     /// of them, and the next restore point waits for that.
     CheckTiers { partitions: Option<Vec<PartitionId>>, reads_records: bool },
-    /// Announces the restore of a topic to the broker that deletes expired restore points.
-    HoldExpiry { topic: String },
 }
 
 /// The steps of an attempt, in order. Each is complete on all brokers before the next starts.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{Catalog, Expiry, LATEST, PointKey, format_time, generation_time_ms};
-use state::cluster::ClusterBackup;
+use state::cluster::{BackupChange, ClusterBackup, MetadataVersion};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -24,16 +24,9 @@ pub(super) async fn run(backup: Arc<Backup>) {
     let interval = INTERVAL_MAX.min(retention / 4);
     let check_interval = interval.min(config.interval * CHECK_POINTS);
     let (mut sweep_due, mut check_due) = (Instant::now(), Instant::now());
-    let mut was_coordinator = false;
     loop {
         sleep(config.interval.min(interval)).await;
-        let is_coordinator = backup.is_coordinator();
-        // A single node's restores end with its process.
-        if is_coordinator && !was_coordinator && backup.cluster.image().brokers().count() > 1 {
-            backup.expiry_holds.inherit(retention).await;
-        }
-        was_coordinator = is_coordinator;
-        if !is_coordinator {
+        if !backup.is_coordinator() {
             let own = [Activity::Sweep, Activity::Audit].into_iter().chain(GENERATION_CHECKS);
             own.for_each(|activity| problems.clear(activity, ""));
             (sweep_due, check_due) = (Instant::now(), Instant::now());
@@ -61,17 +54,14 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
     let Some(newest) = catalog.points(&state.generation).last() else { return Ok(false) };
     check_generations(backup, state, &catalog);
     // Older points may be the only complete ones, or the source of a topic that is being restored.
-    if !backup.audit(newest).await? {
-        return Ok(false);
-    }
-    let guard = backup.expiry_holds.lock(|topic| backup.cluster.image().topic(topic).is_some()).await;
-    if guard.is_none() || backup.cluster.image().needs_restore_points() {
+    if !backup.audit(newest).await? || backup.cluster.image().needs_restore_points() {
         return Ok(false);
     }
     let Some(now_ms) = backup.cluster.partitions().expiry_clock().now_ms() else { return Ok(false) };
     let config = backup.cluster.config().backup.clone();
     let expiry = Expiry { retention_ms: config.retention_ms, interval_ms: config.interval.as_millis() as i64, now_ms };
-    let report = archive.sweep(&catalog, &state.generation, expiry, guard).await?;
+    let swept = archive.sweep(&catalog, &state.generation, expiry, |oldest| expire_before(backup, oldest)).await?;
+    let Some(report) = swept else { return Ok(false) };
     if let Some(name) = report.waits_for {
         return Err(BackupError::Failed(format!(
             "generation {name} has no restore point yet, and may need any of them; wait for its cluster, or remove it with \
@@ -85,6 +75,17 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
         );
     }
     Ok(true)
+}
+
+/// Rules out topic restores from the points before `oldest`. Returns false if one may have started first.
+async fn expire_before(backup: &Backup, oldest: PointKey) -> bool {
+    let (image, PointKey { generation, number, .. }) = (backup.cluster.image(), oldest);
+    let is_recorded = |state: &ClusterBackup| state.generation == generation && number <= state.oldest_point_number;
+    if image.metadata_version() < MetadataVersion::V4 || image.backup().is_some_and(is_recorded) {
+        return !image.needs_restore_points();
+    }
+    let result = backup.cluster.change_backup(BackupChange::ExpirePoints { generation, oldest_number: number }).await;
+    result.inspect_err(|error| debug!(error = error.message, "failed to expire restore points; retrying later")).is_ok()
 }
 
 /// Takes one request if the cluster has the prefix to itself.

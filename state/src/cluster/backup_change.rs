@@ -18,6 +18,9 @@ pub enum BackupChange {
     BeginPoint { generation: String, number: u64 },
     /// Records that the restore point that was begun last is in the bucket.
     CompletePoint { generation: String, number: u64, times: PointTimes },
+    /// Allows the restore points before `oldest_number` to be deleted, unless a topic is being restored. Requires
+    /// [`super::MetadataVersion::V4`].
+    ExpirePoints { generation: String, oldest_number: u64 },
     /// Replaces a partition's state after an upload.
     Commit(Box<BackupCommit>),
     /// Drops a partition's uploaded records below `offset`, unless `leader_epoch` is stale.
@@ -28,7 +31,7 @@ pub enum BackupChange {
     Import { first_record: usize, end_record: usize, records: Vec<Record>, topics: Vec<RestoredTopic> },
     /// Ends a whole-cluster restore.
     CompleteRestore,
-    /// Creates a topic from a restore point.
+    /// Creates a topic from a restore point, unless that has expired.
     RestoreTopic(Box<RestoredTopic>),
     /// Records that a broker has downloaded its replicas of a topic.
     ReplicasRestored {

@@ -85,12 +85,19 @@ pub struct ClusterBackup {
     pub ancestors: Vec<String>,
     /// The number of the last restore point that was begun. No number is used twice.
     pub last_point_number: u64,
+    /// The restore points before this one have expired, and may be deleted at any time.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub oldest_point_number: u64,
     /// How often logs were to be uploaded again. Restore points reuse no shared object from before the last time.
     pub invalidations: u32,
     /// The newest complete restore point.
     pub newest_point: Option<PointTimes>,
     /// The progress of a whole-cluster restore, until it is complete.
     pub restore: Option<ClusterRestore>,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// When a restore point was taken.
@@ -128,6 +135,9 @@ pub struct TopicRestore {
 pub struct TopicSource {
     /// The key of the restore point.
     pub point_key: String,
+    /// The point's number, if it belongs to this cluster's generation. Requires [`super::MetadataVersion::V4`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_point_number: Option<u64>,
     /// The topic's ID in the restore point.
     #[serde(with = "serde_adapters::uuid")]
     pub topic_id: Uuid,

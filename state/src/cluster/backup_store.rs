@@ -77,6 +77,9 @@ impl Image {
             BackupChange::CompletePoint { generation, number, times } => {
                 self.backup_at(generation, *number)?.newest_point = Some(*times);
             }
+            BackupChange::ExpirePoints { generation, oldest_number } => {
+                self.expire_points(generation, *oldest_number)?
+            }
             BackupChange::Commit(commit) => self.commit_backup(commit)?,
             BackupChange::AdvanceStart { partition, leader_epoch, offset, position } => {
                 let mut backup = self.backup_for_leader(*partition, *leader_epoch)?;
@@ -103,6 +106,11 @@ impl Image {
                 self.backup.iter_mut().for_each(|backup| Arc::make_mut(backup).restore = None)
             }
             BackupChange::RestoreTopic(topic) => {
+                let oldest_number = self.backup().map_or(0, |backup| backup.oldest_point_number);
+                if topic.source.own_point_number.is_some_and(|number| number < oldest_number) {
+                    let message = "The restore point has just expired. Give a later time with --at.";
+                    return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+                }
                 // The copy of a mirrored topic belongs to no mirror.
                 let epoch = topic.source.leader_epoch;
                 self.restore_topic(topic, if is_mirrored_epoch(epoch) { MIRRORED_EPOCHS.end } else { epoch })?;
@@ -131,6 +139,14 @@ impl Image {
             self.partition_backups.insert(*partition, Arc::clone(kept));
         }
         self.backup = Some(Arc::new(backup.clone()));
+        Ok(())
+    }
+
+    fn expire_points(&mut self, generation: &str, oldest_number: u64) -> Result<(), ApiError> {
+        let is_restoring = self.needs_restore_points();
+        let backup = self.backup.as_mut().filter(|backup| backup.generation == generation && !is_restoring);
+        let backup = Arc::make_mut(backup.ok_or_else(concurrent_change)?);
+        backup.oldest_point_number = backup.oldest_point_number.max(oldest_number);
         Ok(())
     }
 

@@ -19,9 +19,9 @@ impl MetadataVersion {
     pub const V2: MetadataVersion = MetadataVersion(2);
     /// Adds the commands and fields with which nodes join and leave a running cluster, and those of the backup.
     pub const V3: MetadataVersion = MetadataVersion(3);
-    /// Adds mirrors. In an election, the log start offset decides between equally complete logs, a wrong epoch at one
-    /// replica's high watermark does not exclude the logs that share a later epoch with it, and a higher epoch alone does not
-    /// outrank a candidate with a torn write.
+    /// Adds mirrors, and records which restore points have expired. In an election, the log start offset decides between equally
+    /// complete logs, a wrong epoch at one replica's high watermark does not exclude the logs that share a later epoch with it,
+    /// and a higher epoch alone does not outrank a candidate with a torn write.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

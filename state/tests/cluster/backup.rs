@@ -55,6 +55,12 @@ fn upload() -> BackupCommit {
     }
 }
 
+fn restore(replicas: &[i32], own_point_number: Option<u64>) -> BackupChange {
+    let (point_key, tiered) = ("point".into(), BTreeMap::new());
+    let source = TopicSource { point_key, own_point_number, topic_id: uuid(1), leader_epoch: 0, tiered };
+    BackupChange::RestoreTopic(Box::new(RestoredTopic { topic: topic("copy", 2, &[replicas]), source }))
+}
+
 #[test]
 fn an_upload_is_rejected_if_its_basis_has_changed() {
     let commit = || BackupChange::Commit(Box::new(upload()));
@@ -96,14 +102,28 @@ fn a_later_restore_point_fences_an_earlier_one() {
 }
 
 #[test]
+fn topic_restore_and_the_expiry_of_its_point_exclude_each_other() {
+    let expire = |name: &str, oldest_number| BackupChange::ExpirePoints { generation: name.into(), oldest_number };
+    let mut image = backed_up_image();
+    assert!(!change(&mut image, expire("other", 9)));
+    assert!(change(&mut image, expire("first", 5)));
+    assert!(change(&mut image, expire("first", 3)), "a previous coordinator is late");
+    assert!(!change(&mut image, restore(&[1], Some(4))));
+    assert!(change(&mut image.clone(), restore(&[1], None)), "the point of another generation");
+
+    assert!(change(&mut image, restore(&[1], Some(5))));
+    assert!(!change(&mut image, expire("first", 6)));
+    assert!(change(&mut image, BackupChange::ReplicasRestored { topic_id: uuid(2), broker_id: 1 }));
+    assert!(change(&mut image, expire("first", 6)));
+}
+
+#[test]
 fn restore_point_is_needed_until_a_restored_partition_has_two_copies() {
     let mut image = cluster_with_brokers(1);
     for broker_id in [1, 2] {
         register(&mut image, RegisterBroker { fenced: true, ..registration(broker_id, 1, -1) }).unwrap();
     }
-    let source = TopicSource { point_key: "point".into(), topic_id: uuid(1), leader_epoch: 0, tiered: BTreeMap::new() };
-    let restored = RestoredTopic { topic: topic("copy", 2, &[&[0, 1, 2]]), source };
-    assert!(change(&mut image, BackupChange::RestoreTopic(Box::new(restored))));
+    assert!(change(&mut image, restore(&[0, 1, 2], None)));
     for broker_id in [0, 1] {
         assert!(image.needs_restore_points(), "before broker {broker_id} has finished");
         assert!(change(&mut image, BackupChange::ReplicasRestored { topic_id: uuid(2), broker_id }));
@@ -115,9 +135,7 @@ fn restore_point_is_needed_until_a_restored_partition_has_two_copies() {
 fn replica_that_a_reassignment_adds_is_no_copy_of_a_restored_partition() {
     let mut image = cluster_with_brokers(2);
     let broker_epoch = register(&mut image, registration(2, 1, -1)).unwrap();
-    let source = TopicSource { point_key: "point".into(), topic_id: uuid(1), leader_epoch: 0, tiered: BTreeMap::new() };
-    let restored = RestoredTopic { topic: topic("copy", 2, &[&[2]]), source };
-    assert!(change(&mut image, BackupChange::RestoreTopic(Box::new(restored))));
+    assert!(change(&mut image, restore(&[2], None)));
     image.apply(&Command::FenceBroker(BrokerIncarnation { broker_id: 2, broker_epoch }));
     let partition = PartitionId { topic_id: uuid(2), partition: 0 };
     image.apply(&Command::ReassignPartitions(vec![Reassignment { partition, replicas: Some(vec![0, 1]) }]));

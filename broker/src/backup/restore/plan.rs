@@ -68,6 +68,7 @@ impl SavedTopic<'_> {
             topic: NewTopic { name: self.name.to_owned(), id: self.id, assignments, configs, follows_default_factor },
             source: TopicSource {
                 point_key: point_key.to_owned(),
+                own_point_number: None,
                 topic_id: self.id,
                 leader_epoch,
                 tiered: BTreeMap::new(),

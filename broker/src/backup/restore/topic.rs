@@ -5,13 +5,12 @@ use std::sync::Arc;
 use archive::{ArchiveError, Coverage, PartitionPoint, PointKey, format_time};
 use futures_util::future::join_all;
 use protocol::ErrorCode;
-use state::cluster::{ApiError, BackupChange, BlockRef, SCHEMAS_TOPIC, check_topic_name, is_internal};
-use tracing::{debug, info};
+use state::cluster::{ApiError, BackupChange, BlockRef, MetadataVersion, SCHEMAS_TOPIC, check_topic_name, is_internal};
+use tracing::info;
 
 use super::plan::{saved_topics, topic_rows};
 use super::retention::RetentionGuard;
 use crate::backup::service::Backup;
-use crate::backup::step::Request;
 use crate::cluster::new_id;
 
 /// How many restore points are read at once in the search for a topic.
@@ -59,6 +58,11 @@ impl Backup {
             ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
         };
         let key = self.newest_with_topic(&points, request.topic).await.map_err(unavailable)?.ok_or_else(not_found)?;
+        let is_own = key.generation == state.generation;
+        let has_expired = is_own && key.number < state.oldest_point_number;
+        if has_expired && request.generation.is_none() {
+            return Err(expired(key));
+        }
         let point = archive.point(&key.to_string()).await.map_err(unavailable)?;
         let records = archive.metadata(&point).await.map_err(unavailable)?;
         let saved = saved_topics(&records).remove(request.topic).ok_or_else(not_found)?;
@@ -73,30 +77,15 @@ impl Backup {
             .protect(&mut restored.topic, rows)
             .await
             .map_err(unavailable)?;
-        self.hold_point(key, new_name).await?;
+        let is_guarded = is_own && !has_expired && image.metadata_version() >= MetadataVersion::V4;
+        restored.source.own_point_number = is_guarded.then_some(key.number);
+        // Nothing else would notice that the point was deleted in the meantime.
+        if !is_guarded {
+            archive.point(&key.to_string()).await.map_err(unavailable)?;
+        }
         self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
         info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
         Ok(key.time_ms)
-    }
-
-    /// Keeps the restore point from expiring until the topic exists.
-    async fn hold_point(&self, key: &PointKey, topic: &str) -> Result<(), ApiError> {
-        // An earlier release refuses the request, which must not prevent a restore.
-        if let Some(coordinator) = self.coordinator()
-            && let Err(error) = self.send(coordinator, &Request::HoldExpiry { topic: topic.to_owned() }).await
-        {
-            debug!(topic, %error, "failed to hold back the expiry of restore points");
-        }
-        match self.remote.archive.point(&key.to_string()).await {
-            Err(ArchiveError::Missing { .. }) => Err(ApiError::new(
-                ErrorCode::INVALID_REQUEST,
-                format!(
-                    "The restore point of {} has just expired. Give a later time with --at.",
-                    format_time(key.time_ms)
-                ),
-            )),
-            point => point.map(drop).map_err(unavailable),
-        }
     }
 
     /// Finds the first of `points`, which are ordered newest first, that has the topic.
@@ -151,6 +140,16 @@ fn check_coverage<'a>(
         format!("The restore point lacks the newest records of {topic}-{index}.{}", remedy.unwrap_or_default())
     };
     Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
+}
+
+fn expired(key: &PointKey) -> ApiError {
+    let message = format!(
+        "The restore point of {} has expired. Give a later time with --at. If you have put it back into the bucket, \
+         raise ottla.backup.retention.ms and add --generation {}.",
+        format_time(key.time_ms),
+        key.generation
+    );
+    ApiError::new(ErrorCode::INVALID_REQUEST, message)
 }
 
 fn unavailable(error: ArchiveError) -> ApiError {
