@@ -195,6 +195,7 @@ fn every_tool_starts_fast_and_prints_help() {
     let names = String::from_utf8(names.stdout).unwrap();
     assert!(names.lines().any(|name| name == "kafka-topics"), "{names}");
     let mut took: Vec<Duration> = Vec::new();
+    let fastest_baseline = (0..MAX_START_ATTEMPTS).map(|_| baseline_startup()).min().unwrap();
     for name in names.lines() {
         if run_tool(name, &["--version".into()], "").code != 0 {
             // An unsupported tool prints one line that names the alternative.
@@ -212,7 +213,7 @@ fn every_tool_starts_fast_and_prints_help() {
         };
         let (mut best, mut baseline) = (start(), baseline_startup());
         for _ in 1..MAX_START_ATTEMPTS {
-            if best <= MAX_STARTUP_TIME {
+            if best <= MAX_STARTUP_TIME.max(baseline.min(fastest_baseline) * 2) {
                 break;
             }
             (best, baseline) = (best.min(start()), baseline.min(baseline_startup()));
