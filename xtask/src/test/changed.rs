@@ -122,8 +122,12 @@ mod tests {
         for name in checks.iter().filter(|check| check.is_script).map(|check| &check.name).chain(&targets) {
             assert!(coverage().any(|(row, _)| row == name), "coverage.txt has no row for {name}");
         }
+        let all_checks = checks::checks(Tier::Long, &[]).unwrap();
         for (name, prefixes) in coverage() {
-            assert!(targets.iter().chain(checks.iter().map(|check| &check.name)).any(|known| known == name), "{name}");
+            assert!(
+                targets.iter().chain(all_checks.iter().map(|check| &check.name)).any(|known| known == name),
+                "{name}"
+            );
             for prefix in prefixes {
                 assert!(files.iter().any(|file| file.starts_with(prefix)), "{name}: there is no {prefix}");
             }
