@@ -129,7 +129,7 @@ async fn a_topic_restore_does_not_start_from_a_point_that_is_being_deleted() {
     wait_until("the point expires", || store.has_begun_to_delete(&point));
     let refused = try_run(&broker.address, &format!("backup restore-topic orders --at {time} --as copy"), "");
     // On a slow machine the point is gone while the restore is being planned, or before that.
-    let reasons = ["has expired", "is missing", "Found no restore point"];
+    let reasons = ["has expired", "has just expired", "is missing", "Found no restore point"];
     let has_reason = reasons.iter().any(|reason| String::from_utf8_lossy(&refused.stderr).contains(reason));
     assert!(!refused.status.success() && has_reason, "{refused:?}");
     assert!(!run(&broker.address, "topic list").contains("copy"), "{refused:?}");
