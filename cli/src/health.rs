@@ -1,18 +1,18 @@
 //! Queries cluster health: which nodes are down and for how long, and which partitions are at risk. `ottla cluster`,
 //! `ottla doctor` and the console share the diagnostics in [`client::health`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::health::{self, ProblemGroup, Voter};
-use client::{ClientError, Connection};
+use client::{ClientError, Connection, TopicPartition};
 use protocol::ErrorCode;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 use tokio::time::timeout;
 
-use crate::admin::quorum;
+use crate::admin::{quorum, reassignments};
 
 /// Topics per DescribeConfigs request.
 const TOPICS_MAX: usize = 200;
@@ -99,7 +99,33 @@ pub(crate) async fn min_isrs(
         let Some(values) = describe_configs(connection, TOPIC_RESOURCE_TYPE, names, &[MIN_ISR]).await else { break };
         found.extend(values.into_iter().filter_map(|(topic, value)| Some((topic, value.parse().ok()?))));
     }
+    limit_to_settled_replicas(connection, metadata, &mut found).await;
     found
+}
+
+/// A partition never needs more in-sync replicas than it had before its reassignment, but the metadata lists the added ones too.
+async fn limit_to_settled_replicas(
+    connection: &Connection,
+    metadata: &MetadataResponse,
+    min_isrs: &mut BTreeMap<String, usize>,
+) {
+    let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    if partitions.all(|partition| partition.isr_nodes.len() == partition.replica_nodes.len()) {
+        return;
+    }
+    let Ok(Ok(moves)) = timeout(TIMEOUT, reassignments::list(connection, None)).await else { return };
+    let moving: BTreeSet<&str> = moves.keys().map(|partition| &*partition.topic).collect();
+    for topic in &metadata.topics {
+        let Some(name) = topic.name.as_deref().filter(|name| moving.contains(name)) else { continue };
+        let settled_count = |partition: &MetadataResponsePartition| {
+            let ongoing = moves.get(&TopicPartition::new(name, partition.partition_index));
+            partition.replica_nodes.len().saturating_sub(ongoing.map_or(0, |ongoing| ongoing.adding_replicas.len()))
+        };
+        if let (Some(min_isr), Some(count)) = (min_isrs.get_mut(name), topic.partitions.iter().map(settled_count).max())
+        {
+            *min_isr = count.min(*min_isr);
+        }
+    }
 }
 
 /// Returns a broker's values for `keys`, or an empty list if they cannot be read.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use client::{Acks, OutgoingRecord, Producer};
 use protocol::records::Codec;
 use tempfile::NamedTempFile;
+use test_support::backup::{run, try_run};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
 use tokio::time::{Instant, sleep};
@@ -47,6 +48,10 @@ async fn reassignment_respects_replication_throttle() {
     sleep(Duration::from_secs(2)).await;
     let output = reassign(&nodes, &plan, &["--verify"]);
     assert!(output.contains("is still in progress") && !output.contains("Clearing"), "{output}");
+    // The added replica does not count towards the minimum ISR, so writes are still accepted.
+    run(&nodes.bootstrap, &format!("config set --topic {TOPIC} min.insync.replicas=2"));
+    let report = String::from_utf8(try_run(&nodes.bootstrap, "doctor --read-only", "").stdout).unwrap();
+    assert!(report.contains("under-replicated: slow-0") && !report.contains("are rejected"), "{report}");
 
     // Raising the throttle, as Kafka's documentation describes, lets the reassignment finish.
     reassign(&nodes, &plan, &["--execute", "--additional", "--throttle", "100000000"]);

@@ -188,7 +188,11 @@ fn topics_at_risk(
     let (mut metadata, mut min_isrs) = (MetadataResponse::default(), BTreeMap::new());
     for (number, topic) in (1..).zip(topics) {
         let name = if may_describe(&topic.name) { topic.name.to_string() } else { format!("(hidden {number})") };
-        min_isrs.insert(name.clone(), image.min_insync_replicas(&topic.name));
+        // The metadata does not show which replicas a reassignment is adding, and those do not raise the minimum.
+        let configured = image.min_insync_replicas(&topic.name);
+        let is_moving = topic.partitions.iter().any(|state| !state.adding.is_empty());
+        let required = topic.partitions.iter().map(|state| state.min_isr(configured)).max().filter(|_| is_moving);
+        min_isrs.insert(name.clone(), required.unwrap_or(configured));
         let partitions = (0..).zip(&topic.partitions).map(partition).collect();
         metadata.topics.push(MetadataResponseTopic { name: Some(name), partitions, ..Default::default() });
     }
