@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use state::cluster::{Image, MetadataVersion, NO_LEADER, PartitionState};
+use state::cluster::{Image, MetadataVersion, NO_LEADER, PartitionState, Topic};
 
 use crate::broker::Broker;
 use crate::config::Roles;
@@ -138,7 +138,7 @@ impl Health {
         if let Some(node_id) = unresponsive.map(|member| member.node_id).chain(inactive).next() {
             return Err(format!("node {node_id} is down, starting or stopping"));
         }
-        let partitions = image.topics().flat_map(|topic| &topic.partitions);
+        let partitions = served_partitions(&image).map(|(_, (_, partition))| partition);
         let local = partitions.filter(|partition| partition.replicas.contains(&broker.node_id()));
         match local.filter(|partition| partition.replicas.iter().any(|id| is_out_of_sync(partition, *id))).count() {
             0 => check_new_replicas(&broker, &image),
@@ -154,9 +154,8 @@ impl Health {
             return Ok(());
         }
         let (image, node_id) = (broker.image(), broker.node_id());
-        let partitions = image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |at| (topic, at)));
         // A replica in an offline directory cannot catch up.
-        let mut lagging = partitions.filter(|(topic, (index, partition))| {
+        let mut lagging = served_partitions(&image).filter(|(topic, (index, partition))| {
             is_out_of_sync(partition, node_id) && !broker.partitions().is_dir_offline((topic.id, *index))
         });
         if let Some((topic, (index, _))) = lagging.next() {
@@ -171,6 +170,12 @@ impl Health {
         self.has_caught_up.store(true, Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// All partitions but those that are still being restored, whose availability no restart can reduce.
+fn served_partitions(image: &Image) -> impl Iterator<Item = (&Arc<Topic>, (i32, &PartitionState))> {
+    let all = image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |at| (topic, at)));
+    all.filter(|(topic, (_, partition))| !image.awaits_download(topic.id, partition))
 }
 
 /// Checks that no partition needs this broker only until its new replicas are in sync, as when one node has become three.

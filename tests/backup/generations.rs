@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use test_support::backup::{TIERED, assert_fails, await_eviction, run, wait_until};
+use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
 use test_support::topics::create_topic;
 
 use crate::fixture::*;
@@ -162,6 +162,36 @@ async fn no_flag_deletes_the_generation_of_a_running_cluster() {
     assert_fails(&broker.address, &delete, "belongs to the running cluster");
     assert_fails(NO_CLUSTER, &delete, "still being written by a running cluster; 10 of its records exist nowhere else");
     assert!(before.iter().all(|key| store.object(key).is_some()));
+}
+
+#[tokio::test]
+async fn no_flag_deletes_the_generation_that_a_topic_is_being_restored_from() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[FREQUENT_POINTS]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..300).await;
+    run(&original.address, "backup now");
+    run(&original.address, "topic delete orders");
+    run(&original.address, "backup now");
+    drop(original);
+    let (name, slice) = (generations(&url).remove(0), first_slice(&store));
+    let (broker, cluster) = start(&url, &[RESTORE]).await;
+    run(&broker.address, "backup now");
+    let content = store.object(&slice).unwrap();
+    store.remove(&slice);
+    assert_fails(&broker.address, "backup restore-topic orders --stall-timeout-ms 1", "no progress");
+
+    let delete = format!("backup delete {name} --execute --force --bucket {url}");
+    // The first refusal comes before any restore point has recorded the restore.
+    for _ in 0..2 {
+        assert_fails(NO_CLUSTER, &delete, &format!("is restoring a topic from {name}"));
+        run(&broker.address, "backup now");
+    }
+    store.set_object(&slice, content);
+    wait_until("the topic is restored", || offset_at(&broker.address, "orders", "latest") == Some(300));
+    run(&broker.address, "backup now");
+    run(&broker.address, &delete);
+    assert_records(&cluster, "orders", 0..300).await;
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! What a restore brings back.
 
+use std::path::PathBuf;
+
 use client::{Acks, Isolation, OutgoingRecord, Producer};
 use protocol::ErrorCode;
 use protocol::records::Codec;
@@ -105,6 +107,12 @@ async fn a_deleted_topic_is_found_and_restored() {
     run(&broker.address, "topic delete orders");
     (0..3).for_each(|_| drop(run(&broker.address, "backup now")));
     assert_fails(&broker.address, "backup restore-topic unknown", "no restore point with topic");
+    assert_fails(
+        &broker.address,
+        "backup restore-topic orders --at 2020-01-01T00:00:00Z",
+        "The oldest restore point is",
+    );
+    assert_fails(&broker.address, "backup restore-topic orders --generation unknown", "has no restore points");
     run(&broker.address, "backup restore-topic orders");
 
     let (broker, cluster) = connect(broker).await;
@@ -156,6 +164,28 @@ async fn a_topic_is_restored_from_an_expired_point_that_was_put_back() {
     assert_fails(&broker.address, &command, &remedy);
     run(&broker.address, &format!("{command} {remedy}"));
     assert_records(&cluster, "orders", 0..10).await;
+}
+
+#[tokio::test]
+async fn a_topic_that_cannot_be_downloaded_does_not_hold_up_another() {
+    let bucket = tempfile::tempdir().unwrap();
+    let (broker, cluster) = start(&format!("file://{}", bucket.path().display()), &[]).await;
+    create_topic(&cluster, "unreadable", 1, &[]).await;
+    produce(&cluster, "unreadable", 0, 0..300).await;
+    run(&broker.address, "backup now");
+    run(&broker.address, "topic delete unreadable");
+    // Reading through a file is an error of the store, unlike a missing object. The path is slices/GENERATION/TOPIC.
+    let only_child = |path: PathBuf| path.read_dir().unwrap().next().unwrap().unwrap().path();
+    let slices = only_child(only_child(bucket.path().join("slices")));
+    std::fs::remove_dir_all(&slices).unwrap();
+    std::fs::write(&slices, "").unwrap();
+    assert_fails(&broker.address, "backup restore-topic unreadable --stall-timeout-ms 1", "no progress");
+
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    run(&broker.address, "backup now");
+    run(&broker.address, "backup restore-topic orders --as copy --stall-timeout-ms 20000");
+    assert_records(&connect(broker).await.1, "copy", 0..10).await;
 }
 
 #[tokio::test]

@@ -49,5 +49,6 @@ mod spreading_damage;
 mod test_cluster;
 mod tier_repair;
 mod torn_writes;
+mod unfinished_restore;
 mod upgrade;
 mod workload;

@@ -1,25 +1,33 @@
 //! Deletes a whole generation, and describes what that would cost.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use bucket::ObjectInfo;
 use deletion::Deletion;
-use state::cluster::{PartitionId, is_internal};
+use state::cluster::{PartitionId, Record, is_internal};
 
 use crate::catalog::Catalog;
 use crate::error::ArchiveError;
 use crate::keys::{PointKey, SliceKey, shared_point_number};
+use crate::point::PartitionPoint;
 use crate::removal::SweepReport;
 use crate::store::Archive;
+
+/// The records that a restore point has of a partition.
+struct Offsets {
+    start: i64,
+    end: i64,
+    unclean_epoch: Option<i32>,
+}
 
 impl Archive {
     /// Deletes a generation, except the slices that its descendants need. Their sweeps delete those later.
     ///
     /// # Errors
-    /// Also if a cluster is being restored from the generation.
+    /// Also if a cluster or a topic is being restored from the generation.
     pub async fn delete_generation(&self, generation: &str, now_ms: i64) -> Result<SweepReport, ArchiveError> {
         let (mut catalog, mut report) = (self.catalog().await?, SweepReport::default());
+        self.refuse_running_restores(&catalog, generation).await?;
         let descendants = self.descendants(&catalog, generation, now_ms).await?;
         let restoring = descendants.known.iter().find(|descendant| descendant.is_restoring());
         if let Some(name) = restoring.map(|descendant| &descendant.name).or(descendants.unknown.as_ref()) {
@@ -84,6 +92,10 @@ impl Archive {
             let (common, other) = (self.offsets(branch).await?, self.offsets(other).await?);
             for (id, own) in &offsets {
                 let (Some(common), Some(other)) = (common.get(id), other.get(id)) else { continue };
+                // After an unclean election, the same offsets may hold other records.
+                if own.unclean_epoch.max(other.unclean_epoch) > common.unclean_epoch {
+                    continue;
+                }
                 let count = elsewhere.entry(*id).or_default();
                 *count = (*count).max(own.end.min(common.end).min(other.end) - own.start.max(other.start));
             }
@@ -93,10 +105,18 @@ impl Archive {
     }
 
     /// The offsets that a restore point has of each partition, without those of internal topics.
-    async fn offsets(&self, key: &PointKey) -> Result<BTreeMap<PartitionId, Range<i64>>, ArchiveError> {
+    async fn offsets(&self, key: &PointKey) -> Result<BTreeMap<PartitionId, Offsets>, ArchiveError> {
         let point = self.point(&key.to_string()).await?;
-        let (names, mut rows) = (self.topic_names(&point).await?, self.partitions(&point).await?);
-        rows.retain(|row| names.get(&row.partition.topic_id).is_some_and(|name| !is_internal(name)));
-        Ok(rows.into_iter().map(|row| (row.partition, row.start_offset..row.end_offset)).collect())
+        let user_topic = |record| match record {
+            Record::Topic { id, name, partitions, .. } if !is_internal(&name) => Some((id, partitions)),
+            _ => None,
+        };
+        let topics: BTreeMap<_, _> = self.metadata(&point).await?.into_iter().filter_map(user_topic).collect();
+        let offsets = |row: PartitionPoint| {
+            let state = topics.get(&row.partition.topic_id)?.get(row.partition.partition as usize);
+            let unclean_epoch = state.and_then(|state| state.unclean_epoch);
+            Some((row.partition, Offsets { start: row.start_offset, end: row.end_offset, unclean_epoch }))
+        };
+        Ok(self.partitions(&point).await?.into_iter().filter_map(offsets).collect())
     }
 }

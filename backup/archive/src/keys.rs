@@ -5,6 +5,7 @@
 //! | `generations/GENERATION` | The cluster ID and the generation's ancestors; never encrypted |
 //! | `points/GENERATION/NUMBER-TIME` | A restore point, followed by `-partial` if it lacks partitions |
 //! | `shared/GENERATION/NUMBER-RANDOM` | Tails, or the metadata and partition table of a point |
+//! | `shared/GENERATION/NUMBER-restore-SOURCE` | Says until the next point that a topic is being restored from generation `SOURCE` |
 //! | `slices/GENERATION/TOPIC_ID/PARTITION/REVISION-START-END-NUMBER-RANDOM` | A slice, or only a manifest if `START` is `END` |
 //!
 //! `NUMBER` is that of the last restore point that had begun. A key is never reused for other content, and it says
@@ -65,6 +66,11 @@ pub fn shared_key(generation: &str, point_number: u64, random: Uuid) -> String {
     format!("shared/{generation}/{point_number:010}-{random}")
 }
 
+/// It expires as a shared object does, in earlier releases too.
+pub(crate) fn restore_marker_key(generation: &str, point_number: u64, source: &str) -> String {
+    format!("shared/{generation}/{point_number:010}-restore-{source}")
+}
+
 pub(crate) fn shared_point_number(key: &str) -> Option<u64> {
     key.rsplit_once('/')?.1.split_once('-')?.0.parse().ok()
 }
@@ -81,7 +87,7 @@ pub struct PointKey {
 }
 
 impl PointKey {
-    pub(crate) fn parse(key: &str) -> Option<PointKey> {
+    pub fn parse(key: &str) -> Option<PointKey> {
         let (generation, name) = key.strip_prefix("points/")?.split_once('/')?;
         let (name, is_partial) = name.strip_suffix(PARTIAL_SUFFIX).map_or((name, false), |name| (name, true));
         let (number, time_ms) = name.split_once('-').filter(|_| generation_time_ms(generation).is_some())?;

@@ -22,6 +22,7 @@ mod reader;
 mod record_block;
 mod references;
 mod removal;
+mod running_restores;
 mod salvage;
 mod selection;
 mod store;

@@ -17,6 +17,7 @@ struct Writer {
     backup: PartitionBackup,
     manifest: Manifest,
     point_number: u64,
+    unclean_epoch: Option<i32>,
 }
 
 impl Writer {
@@ -32,6 +33,7 @@ impl Writer {
             backup: PartitionBackup::default(),
             manifest: Manifest::default(),
             point_number: 0,
+            unclean_epoch: None,
         }
     }
 
@@ -72,7 +74,8 @@ impl Writer {
         self.point_number += 1;
         let number = self.point_number;
         let mut object = self.archive.writer(shared_key(&self.generation, number, Uuid::ZERO));
-        let partitions = vec![PartitionState::new(vec![1], vec![1], 1)];
+        let partitions =
+            vec![PartitionState { unclean_epoch: self.unclean_epoch, ..PartitionState::new(vec![1], vec![1], 1) }];
         let topic =
             Record::Topic { id: self.partition.topic_id, name: "t".into(), partitions, follows_default_factor: false };
         let (metadata, partitions) =
@@ -91,6 +94,7 @@ impl Writer {
             defaults: Default::default(),
             same_topics_since: None,
             lacks: None,
+            restore_sources: Default::default(),
         };
         let key = PointKey { generation: self.generation.clone(), number, time_ms, is_partial };
         self.archive.put(object).await.unwrap();
@@ -406,5 +410,23 @@ async fn manifests_that_point_to_lost_ones_lead_to_all_records() {
             writer.manifest = Manifest::replacing_damaged(&writer.backup, 0);
         }
         writer.check(&writer.row()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn offsets_that_an_unclean_election_may_have_reused_are_no_second_copy() {
+    let (mut writer, description) =
+        (Writer::new(), Generation { origin: Some(Origin::default()), ..Default::default() });
+    writer.append(5).await;
+    let branch = writer.take_point().await;
+    writer.generation = generation_name(1000, Uuid::ZERO);
+    let successor = description.successor(&branch.generation, branch.number, None);
+    writer.archive.put_generation(&branch.generation, &description).await.unwrap();
+    writer.archive.put_generation(&writer.generation, &successor).await.unwrap();
+    for (unclean_epoch, expected) in [(None, 0), (Some(1), 5)] {
+        writer.unclean_epoch = unclean_epoch;
+        writer.take_point().await;
+        let catalog = writer.archive.catalog().await.unwrap();
+        assert_eq!(writer.archive.count_unique_records(&catalog, &branch.generation).await.unwrap(), expected);
     }
 }

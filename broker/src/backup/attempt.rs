@@ -40,7 +40,7 @@ pub(super) struct Attempt<'a> {
 impl Attempt<'_> {
     pub(super) fn new(backup: &Backup, generation: String, may_be_partial: bool) -> Result<Attempt<'_>, BackupError> {
         let image = backup.cluster.image();
-        for topic in image.topics().filter(|_| !may_be_partial) {
+        for topic in image.topics().filter(|topic| !may_be_partial && !is_incomplete_copy(&image, topic)) {
             if let Some(index) = topic.partitions.iter().position(|state| !image.is_active(state.leader)) {
                 return Err(BackupError::Interrupted(format!("{}-{index} has no leader", topic.name)));
             }

@@ -42,9 +42,14 @@ struct Attempt {
     upload: JoinSet<Result<Vec<PartitionPoint>, BackupError>>,
 }
 
-/// Whether a topic is an incomplete copy by `ottla backup restore-topic`. Restore points do not wait for it.
+/// Whether a topic is an incomplete copy by `ottla backup restore-topic`. Restore points do not wait for it. A partition whose
+/// brokers are down counts as offline instead, because the others would otherwise go without a backup until they return.
 pub(super) fn is_incomplete_copy(image: &Image, topic: &Topic) -> bool {
-    topic.partitions.iter().any(|state| image.is_restoring(topic.id, state.leader))
+    let is_downloading = |id: &i32| image.is_restoring(topic.id, *id) && image.is_alive(*id);
+    topic
+        .partitions
+        .iter()
+        .any(|state| image.awaits_download(topic.id, state) && state.replicas.iter().any(is_downloading))
         && image.topic_restores().any(|(id, restore)| *id == topic.id && restore.source_id != topic.id)
 }
 

@@ -1,6 +1,6 @@
 //! Writes the objects of a restore point whose records are in the bucket.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{Coverage, Document, Origin, PartitionPoint, PointKey, RestorePoint, shared_key};
 use protocol::Uuid;
@@ -67,10 +67,15 @@ impl Collected {
     pub(super) fn omitted_writable_topic(&self) -> Option<&str> {
         let image = &self.image;
         let mut omitted = image.restoring_topics().filter(|topic| is_incomplete_copy(image, topic));
-        let topic =
-            omitted.find(|topic| topic.partitions.iter().any(|state| !image.is_restoring(topic.id, state.leader)));
+        let topic = omitted.find(|topic| topic.partitions.iter().any(|state| !image.awaits_download(topic.id, state)));
         topic.map(|topic| &*topic.name)
     }
+}
+
+fn restore_sources(image: &Image) -> BTreeSet<String> {
+    let unfinished: BTreeSet<_> = image.restoring_topics().map(|topic| topic.id).collect();
+    let restores = image.topic_restores().filter(|(id, _)| unfinished.contains(id));
+    restores.filter_map(|(_, restore)| Some(PointKey::parse(&restore.point_key)?.generation)).collect()
 }
 
 impl Backup {
@@ -121,6 +126,7 @@ impl Backup {
             defaults: saved_defaults(self.cluster.partitions()),
             same_topics_since: Some(same_topics_since),
             lacks,
+            restore_sources: restore_sources(&image),
         };
         archive.put_point(&key, &point).await?;
         self.uploader.bucket_check.confirm_directory(&key.generation, &[key.to_string()]).await?;

@@ -52,6 +52,10 @@ impl Backup {
                 blocks_restores: activity == Activity::Restore,
             }));
         }
+        // The remedy is to delete a generation, which may be the one that is being read.
+        if !response.restoring_topics.is_empty() {
+            response.problems.retain(|problem| problem.summary != backup_summary::STALE_GENERATION);
+        }
         if let Some(own_points) = own_points.filter(|_| point_after_ms > 0) {
             confirm_point(&mut response, &own_points, self.cluster.node_id());
         }

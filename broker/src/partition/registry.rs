@@ -13,7 +13,7 @@ use std::thread::ScopedJoinHandle;
 use arc_swap::{ArcSwap, Guard};
 use dashmap::DashMap;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{Image, Topic};
+use state::cluster::{Image, PartitionState, Topic};
 use storage::dir_set::DirSet;
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{debug, error, warn};
@@ -219,12 +219,17 @@ impl Partitions {
             return Ok(Arc::clone(&partition));
         }
         let state = topic.partition(index).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        if state.leader != self.node_id {
+        if !self.opens_on_demand(&self.image.load(), topic.id, state) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         // Use `block_in_place` so that this tokio worker's other tasks keep running: opening the log may have to wait
         // for a topic deletion, which fsyncs a directory.
         tokio::task::block_in_place(|| self.open_one(topic.id, index))
+    }
+
+    /// Whether a request may open the log. A sole replica that has lost its disk cannot lead until a restore has filled it.
+    fn opens_on_demand(&self, image: &Image, topic_id: Uuid, state: &PartitionState) -> bool {
+        state.leader == self.node_id || state.replicas == [self.node_id] && image.is_restoring(topic_id, self.node_id)
     }
 
     pub(super) fn open_one(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
@@ -237,7 +242,7 @@ impl Partitions {
         // lock.
         let image = self.image.load();
         let topic = image.topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        if topic.partition(index).is_none_or(|state| state.leader != self.node_id) {
+        if topic.partition(index).is_none_or(|state| !self.opens_on_demand(&image, id, state)) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         if self.offline.contains_key(&key) {

@@ -90,9 +90,10 @@ fn leaderless_partitions(image: &Image, node_id: i32) -> impl Iterator<Item = (&
 }
 
 /// Returns the name of a leaderless partition with a replica on `node_id` for which the controller is still collecting
-/// the replicas' log reports, if there is one.
+/// the replicas' log reports, if there is one. An election that waits for a restore's download does not count.
 pub(crate) fn pending_election(image: &Image, node_id: i32) -> Option<String> {
-    let mut all = leaderless_partitions(image, node_id);
+    let mut all = leaderless_partitions(image, node_id)
+        .filter(|(topic, _, state)| !image.is_restoring(topic.id, node_id) && !image.awaits_download(topic.id, state));
     let (topic, index, _) =
         all.find(|(_, _, state)| image.leaderless_reason(state) == Some(LeaderlessReason::Collecting))?;
     Some(format!("{}-{index}", topic.name))

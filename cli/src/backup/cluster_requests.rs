@@ -1,12 +1,13 @@
 //! `ottla backup now` and `restore-topic`. The cluster does the work, so it continues if the command is interrupted.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use archive::format_time;
 use clap::Args;
 use client::health::backup_summary::{INCOMPLETE_POINT, PARTIAL_POINT, UNCHECKED_TIERED_STORAGE};
-use client::{ClientError, Cluster, Connection};
+use client::{ClientError, Cluster, Connection, Retries, StartOffset, TopicMetadata, TopicPartition, list_offsets};
 use protocol::ErrorCode;
 use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
 use tokio::time::sleep;
@@ -135,6 +136,13 @@ pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) ->
         _ => error.into(),
     })?;
     eprintln!("restoring topic {} as of {}", args.topic, format_time(started.restored_point_ms));
+    let mut retries = Retries::default();
+    let created = loop {
+        match cluster.topic(name).await {
+            Ok(topic) => break topic,
+            Err(error) => retries.after(error).await?,
+        }
+    };
     let wait = Wait {
         request: BackupRequest::default(),
         progress: Progress::new("downloaded"),
@@ -143,8 +151,7 @@ pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) ->
         is_done: &|status| !status.restoring_topics.contains(name),
     };
     wait.run(cluster, &args.wait).await?;
-    // Deleting the topic also ends its restore.
-    cluster.topic(name).await?;
+    check_not_cancelled(cluster, &created, started.restored_point_ms).await?;
     eprintln!("restored topic {name}");
     // This fails without DescribeConfigs on the topic. The broker logs the hold too.
     let overrides = topic_overrides(cluster, name).await.unwrap_or_default();
@@ -156,6 +163,27 @@ pub(super) async fn restore_topic(cluster: &Cluster, args: &RestoreTopicArgs) ->
         );
     }
     print_result(args.output, &serde_json::json!({ "name": name, "time": format_time(started.restored_point_ms) }), "")
+}
+
+/// A restore also ends if the topic is deleted, or an unclean election chooses a replica that a reassignment has added.
+async fn check_not_cancelled(cluster: &Cluster, created: &TopicMetadata, point_ms: i64) -> Outcome {
+    let current = cluster.topic(&created.name).await?;
+    let cancelled = |reason: String| {
+        let remedy = format!("repeat the command with another name in --as, and --at {}", format_time(point_ms));
+        Err(Failure::Input(format!("{reason} during the restore\n  {remedy}")))
+    };
+    if current.id != created.id {
+        return cancelled(format!("topic {} was deleted and created again", created.name));
+    }
+    let pairs = created.partitions.iter().zip(&current.partitions);
+    let moved = pairs.filter(|(before, after)| after.leader.is_some_and(|leader| !before.replicas.contains(&leader)));
+    let moved: Vec<_> = moved.map(|(before, _)| TopicPartition::new(Arc::clone(&created.name), before.index)).collect();
+    match list_offsets(cluster, &moved, StartOffset::Latest).await?.into_iter().find(|(_, end)| *end == 0) {
+        Some((partition, _)) => {
+            cancelled(format!("{partition} is empty, and may have lost its records when it was moved"))
+        }
+        None => Ok(()),
+    }
 }
 
 struct Wait<'a> {

@@ -43,7 +43,10 @@ pub(super) async fn run(archive: &Archive, args: &DeleteArgs, own_generation: Op
         return Err(Failure::Input(format!("generation {name} does not exist\n  see `ottla backup list`")));
     };
     let unique = match archive.count_unique_records(&catalog, name).await {
-        Ok(count) => format!("{count} of its records exist nowhere else in the bucket"),
+        Ok(count) => format!(
+            "{count} of its records exist nowhere else in the bucket, not counting deleted ones that only its older restore \
+             points have"
+        ),
         Err(error) if error.is_damage() => format!("its records cannot be counted: {error}"),
         Err(error) => return Err(error.into()),
     };
@@ -58,7 +61,9 @@ pub(super) async fn run(archive: &Archive, args: &DeleteArgs, own_generation: Op
     };
     if own_generation == Some(name) {
         return refuse("belongs to the running cluster", "see `ottla backup list` for the others");
-    } else if !dependents.is_empty() && !is_replaced {
+    }
+    archive.refuse_running_restores(&catalog, name).await?;
+    if !dependents.is_empty() && !is_replaced {
         let remedy = "if that is a drill, delete it instead; if it has replaced this cluster for good, name it with --replaced-by";
         return refuse(&format!("has tiered records that generation {} depends on", dependents.join(" and ")), remedy);
     } else if !args.force && age_ms < IN_USE_MS {

@@ -46,7 +46,9 @@ pub fn backup(status: &BackupResponse) -> Vec<Finding> {
     if !status.restoring_topics.is_empty() {
         let description =
             format!("topics that are unavailable while they are being restored: {}", status.restoring_topics.len());
-        findings.push(Finding::warn(CHECK, description, "wait for the download, or delete the topic to cancel it"));
+        let remedy = "wait for the download, and start any broker that is down; or delete the topic to cancel it, which \
+                      discards what has been written to it";
+        findings.push(Finding::warn(CHECK, description, remedy));
     }
     findings
 }

@@ -9,6 +9,7 @@ use super::api_error::ApiError;
 use super::backup_change::{BackupChange, BackupCommit, RestoredTopic};
 use super::backup_state::{ClusterBackup, PartitionBackup, TopicRestore};
 use super::image::{ConfigResource, Image, Topic};
+use super::partition::{NO_LEADER, PartitionState};
 use super::recovery::{LEADER_EPOCH_GAP, PRODUCER_ID_GAP};
 use super::snapshot::Record;
 use super::topic_types::PartitionId;
@@ -40,12 +41,28 @@ impl Image {
         self.topic_restores.get(&topic_id).is_some_and(|restore| restore.pending_brokers.contains(&broker_id))
     }
 
-    /// The topics that an unfenced broker has yet to download. A broker that is down may never return.
+    /// Whether a partition has not been available yet, because its leader has not downloaded it. If it has no leader, as after
+    /// a restart, that goes for all its replicas.
+    pub fn awaits_download(&self, topic_id: Uuid, state: &PartitionState) -> bool {
+        let is_pending = |id: &i32| self.is_restoring(topic_id, *id);
+        match state.leader {
+            NO_LEADER => state.replicas.iter().filter(|id| !state.adding.contains(id)).all(is_pending),
+            leader => is_pending(&leader),
+        }
+    }
+
+    /// Whether an unfenced broker has yet to download a topic. A broker that is down may never return.
+    pub fn is_downloading(&self, restore: &TopicRestore) -> bool {
+        restore.pending_brokers.iter().any(|id| self.is_alive(*id))
+    }
+
+    /// The topics that are being downloaded, or have a partition that only a broker that is down could download.
     pub fn restoring_topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
-        let is_running = |restore: &TopicRestore| restore.pending_brokers.iter().any(|id| self.is_alive(*id));
-        self.topic_restores()
-            .filter(move |(_, restore)| is_running(restore))
-            .filter_map(|(id, _)| self.topic_by_id(*id))
+        self.topic_restores().filter_map(|(id, restore)| {
+            let topic = self.topic_by_id(*id)?;
+            let is_incomplete = || topic.partitions.iter().any(|state| self.awaits_download(*id, state));
+            (self.is_downloading(restore) || is_incomplete()).then_some(topic)
+        })
     }
 
     /// Whether a topic's restore still depends on its restore point: an unfenced broker is downloading, or a partition has no

@@ -140,5 +140,6 @@ fn replica_that_a_reassignment_adds_is_no_copy_of_a_restored_partition() {
     let partition = PartitionId { topic_id: uuid(2), partition: 0 };
     image.apply(&Command::ReassignPartitions(vec![Reassignment { partition, replicas: Some(vec![0, 1]) }]));
     assert_eq!(image.topic("copy").unwrap().partitions[0].adding, [0, 1]);
+    assert_eq!(image.restoring_topics().count(), 1, "only the broker that is down can download it");
     assert!(image.needs_restore_points());
 }

@@ -9,7 +9,7 @@ use archive::{
 };
 use bucket::ErrorKind;
 use client::health::size;
-use state::cluster::{BackupChange, ClusterRestore, ConfigResource, Image, MetadataVersion, Record};
+use state::cluster::{BackupChange, ClusterRestore, ConfigResource, Image, MetadataVersion, Record, TopicRestore};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
@@ -79,6 +79,11 @@ fn unreadable_point(error: ArchiveError) -> BackupError {
 
 fn failure(remote: &RemoteStorage, error: &BackupError) -> String {
     format!("cannot restore from {}: {error}", source(remote).bucket())
+}
+
+/// What the cluster waits for before it serves. A broker that has gone down must not keep all other partitions unavailable.
+fn downloads(image: &Image) -> impl Iterator<Item = &TopicRestore> {
+    image.topic_restores().map(|(_, restore)| &**restore).filter(|restore| image.is_downloading(restore))
 }
 
 fn running_restore(image: &Image) -> Option<&ClusterRestore> {
@@ -184,7 +189,7 @@ impl Backup {
             loop {
                 sleep(PROGRESS_INTERVAL).await;
                 let (topics_left, downloaded) =
-                    (self.cluster.image().restoring_topics().count(), size(self.downloaded_bytes()));
+                    (downloads(&self.cluster.image()).count(), size(self.downloaded_bytes()));
                 info!(topics_left, downloaded, "restoring");
                 report(format!("the restore: {downloaded} downloaded, {topics_left} topics left"));
             }
@@ -192,12 +197,7 @@ impl Backup {
         let download = async {
             download_pending(self).await?;
             // Cannot fail, because the cluster owns the sender.
-            let _ = self
-                .cluster
-                .applied_images()
-                .wait_for(|image| image.restoring_topics().next().is_none())
-                .await
-                .map(drop);
+            let _ = self.cluster.applied_images().wait_for(|image| downloads(image).next().is_none()).await.map(drop);
             Ok(self.cluster.change_backup(BackupChange::CompleteRestore).await?)
         };
         tokio::select! {

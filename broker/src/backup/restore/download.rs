@@ -46,7 +46,8 @@ pub(in crate::backup) async fn run_downloads(backup: Arc<Backup>) {
     }
 }
 
-/// Downloads every pending topic. A damaged one does not hold up the others.
+/// Downloads every pending topic. One that fails does not hold up the others, except while the whole cluster is restored: that
+/// continues only after damage.
 pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError> {
     let (image, broker_id) = (Arc::clone(&backup.cluster.applied_images().borrow()), backup.cluster.node_id());
     let is_cluster_restore = image.backup().is_some_and(|state| state.restore.is_some());
@@ -78,7 +79,9 @@ pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError>
                 Ok(()) | Err(BackupError::Permanent(_)) => {
                     backup.cluster.change_backup(BackupChange::ReplicasRestored { topic_id, broker_id }).await?;
                 }
-                Err(error) => return Err(error),
+                // If the bucket is down, each of a cluster's many topics would have to time out before that is reported.
+                Err(error) if is_cluster_restore => return Err(error),
+                Err(error) => outcome = Err(error),
             }
         }
     }

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use archive::{ArchiveError, Coverage, PartitionPoint, PointKey, format_time};
 use futures_util::future::join_all;
 use protocol::ErrorCode;
-use state::cluster::{ApiError, BackupChange, BlockRef, MetadataVersion, SCHEMAS_TOPIC, check_topic_name, is_internal};
-use tracing::info;
+use state::cluster::{
+    ApiError, BackupChange, BlockRef, Image, MetadataVersion, SCHEMAS_TOPIC, check_topic_name, is_internal,
+};
+use tracing::{info, warn};
 
 use super::plan::{saved_topics, topic_rows};
 use super::retention::RetentionGuard;
@@ -31,17 +33,7 @@ impl Backup {
     pub(crate) async fn restore_topic(&self, request: TopicRestoreRequest<'_>) -> Result<i64, ApiError> {
         let (image, archive, new_name) = (self.cluster.image(), &self.remote.archive, request.new_name);
         check_topic_name(request.topic).and(check_topic_name(new_name))?;
-        if is_internal(new_name) || new_name == SCHEMAS_TOPIC {
-            return Err(ApiError::new(
-                ErrorCode::INVALID_TOPIC_EXCEPTION,
-                "An internal topic cannot be replaced. Choose another name with --as.",
-            ));
-        } else if image.topic(new_name).is_some() {
-            return Err(ApiError::new(
-                ErrorCode::TOPIC_ALREADY_EXISTS,
-                format!("Topic '{new_name}' already exists. Choose another name with --as."),
-            ));
-        }
+        check_new_name(&image, new_name)?;
         let state = image.backup().ok_or_else(|| {
             ApiError::new(ErrorCode::INVALID_REQUEST, "The cluster has no backup yet. Run `ottla doctor`.")
         })?;
@@ -49,10 +41,14 @@ impl Backup {
         let generations: Vec<&str> = request.generation.map_or_else(|| lineage.collect(), |name| vec![name]);
         let catalog = archive.catalog().await.map_err(unavailable)?;
         let points = generations.iter().flat_map(|name| catalog.points(name));
+        let bounds = match points.clone().next() {
+            Some(oldest) => format!("The oldest restore point is from {}.", format_time(oldest.time_ms)),
+            None => "The generation has no restore points; see `ottla backup list`.".to_owned(),
+        };
         let points: Vec<&PointKey> = points.filter(|point| point.time_ms <= request.time_ms).rev().collect();
         let not_found = || {
             let message = format!(
-                "Found no restore point with topic '{}'. Give a time at which it existed with --at.",
+                "Found no restore point with topic '{}'. Give a time at which it existed with --at. {bounds}",
                 request.topic
             );
             ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
@@ -85,6 +81,12 @@ impl Backup {
         }
         self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
         info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
+        // Only a point that begins after the change is sure to name the source.
+        if let Some(state) = self.cluster.image().backup().filter(|state| state.generation != key.generation)
+            && let Err(error) = archive.mark_restore(&state.generation, state.last_point_number, &key.generation).await
+        {
+            warn!(%error, generation = key.generation, "failed to record the restore in the bucket; do not delete that generation until it has finished");
+        }
         Ok(key.time_ms)
     }
 
@@ -121,6 +123,22 @@ impl Backup {
                 searched = Some((&key.generation, point.same_topics_since.unwrap_or(key.number), point.metadata));
             }
         }
+    }
+}
+
+fn check_new_name(image: &Image, name: &str) -> Result<(), ApiError> {
+    let exists = |rest: &str| {
+        Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists{rest}")))
+    };
+    if is_internal(name) || name == SCHEMAS_TOPIC {
+        let message = "An internal topic cannot be replaced. Choose another name with --as.";
+        Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message))
+    } else if image.restoring_topics().any(|topic| *topic.name == *name) {
+        exists(", and is still being restored. Follow that with `ottla doctor`, or choose another name with --as.")
+    } else if image.topic(name).is_some() {
+        exists(". Choose another name with --as.")
+    } else {
+        Ok(())
     }
 }
 
