@@ -10,6 +10,7 @@ use tempfile::NamedTempFile;
 use test_support::backup::{run, try_run};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
+use test_support::http_client::send;
 use tokio::time::{Instant, sleep};
 
 use crate::test_cluster::{TestCluster, create_topic};
@@ -52,6 +53,8 @@ async fn reassignment_respects_replication_throttle() {
     run(&nodes.bootstrap, &format!("config set --topic {TOPIC} min.insync.replicas=2"));
     let report = String::from_utf8(try_run(&nodes.bootstrap, "doctor --read-only", "").stdout).unwrap();
     assert!(report.contains("under-replicated: slow-0") && !report.contains("are rejected"), "{report}");
+    let report = send(&nodes.up[&1].http_address(), "GET", "/api/cluster", "").body;
+    assert!(report.contains("slow-0") && !report.contains("are rejected"), "{report}");
 
     // Raising the throttle, as Kafka's documentation describes, lets the reassignment finish.
     reassign(&nodes, &plan, &["--execute", "--additional", "--throttle", "100000000"]);
