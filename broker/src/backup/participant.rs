@@ -42,8 +42,10 @@ struct Attempt {
     upload: JoinSet<Result<Vec<PartitionPoint>, BackupError>>,
 }
 
-/// Whether a topic is an incomplete copy by `ottla backup restore-topic`. Restore points do not wait for it. A partition whose
-/// brokers are down counts as offline instead, because the others would otherwise go without a backup until they return.
+/// Whether a topic is an incomplete copy by `ottla backup restore-topic`. Restore points leave such a topic out.
+///
+/// Only a download by a live broker counts. Otherwise one broker that is down would keep the topic's finished partitions, which
+/// accept writes, out of the backup.
 pub(super) fn is_incomplete_copy(image: &Image, topic: &Topic) -> bool {
     let is_downloading = |id: &i32| image.is_restoring(topic.id, *id) && image.is_alive(*id);
     topic

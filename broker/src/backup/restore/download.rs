@@ -46,8 +46,8 @@ pub(in crate::backup) async fn run_downloads(backup: Arc<Backup>) {
     }
 }
 
-/// Downloads every pending topic. One that fails does not hold up the others, except while the whole cluster is restored: that
-/// continues only after damage.
+/// Downloads every pending topic. A topic with damaged objects never holds up the others. Any other failure ends the attempt
+/// during a cluster restore, and skips only that topic otherwise.
 pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError> {
     let (image, broker_id) = (Arc::clone(&backup.cluster.applied_images().borrow()), backup.cluster.node_id());
     let is_cluster_restore = image.backup().is_some_and(|state| state.restore.is_some());
