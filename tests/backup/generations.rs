@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
+use test_support::fake_s3::Mode;
 use test_support::topics::create_topic;
 
 use crate::fixture::*;
@@ -192,6 +193,30 @@ async fn no_flag_deletes_the_generation_that_a_topic_is_being_restored_from() {
     run(&broker.address, "backup now");
     run(&broker.address, &delete);
     assert_records(&cluster, "orders", 0..300).await;
+}
+
+#[tokio::test]
+async fn a_topic_restore_does_not_start_unless_the_bucket_has_recorded_its_source() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    run(&original.address, "backup now");
+    drop(original);
+    let name = generations(&url).remove(0);
+    let (broker, cluster) = start(&url, &[RESTORE]).await;
+    run(&broker.address, "backup now");
+
+    store.set_mode(Mode::ReadOnly);
+    let restore = format!("backup restore-topic orders --as copy --generation {name}");
+    assert_fails(&broker.address, &restore, "The restore has not started");
+    assert!(!run(&broker.address, "topic list").contains("copy"));
+    // The cluster's own generation needs no marker.
+    run(&broker.address, "backup restore-topic orders --as own");
+    store.set_mode(Mode::Healthy);
+    run(&broker.address, &restore);
+    assert_records(&cluster, "copy", 0..10).await;
+    assert_eq!(store.overwritten_keys(), Vec::<String>::new());
 }
 
 #[tokio::test]

@@ -66,7 +66,7 @@ pub fn shared_key(generation: &str, point_number: u64, random: Uuid) -> String {
     format!("shared/{generation}/{point_number:010}-{random}")
 }
 
-/// It expires as a shared object does, in earlier releases too.
+/// Has the form of a shared object's key, so that a sweep expires it and the backup format stays the same.
 pub(crate) fn restore_marker_key(generation: &str, point_number: u64, source: &str) -> String {
     format!("shared/{generation}/{point_number:010}-restore-{source}")
 }

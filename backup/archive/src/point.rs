@@ -1,6 +1,6 @@
 //! Restore points.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use state::cluster::{BlockRef, PartitionBackup, PartitionId, PointTimes};
@@ -37,9 +37,6 @@ pub struct RestorePoint {
     /// Names the partitions whose newest records a partial point lacks.
     #[serde(default)]
     pub lacks: Option<String>,
-    /// The generations that unfinished restores were reading.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub restore_sources: BTreeSet<String>,
 }
 
 impl RestorePoint {

@@ -94,7 +94,6 @@ impl Writer {
             defaults: Default::default(),
             same_topics_since: None,
             lacks: None,
-            restore_sources: Default::default(),
         };
         let key = PointKey { generation: self.generation.clone(), number, time_ms, is_partial };
         self.archive.put(object).await.unwrap();
@@ -429,4 +428,23 @@ async fn offsets_that_an_unclean_election_may_have_reused_are_no_second_copy() {
         let catalog = writer.archive.catalog().await.unwrap();
         assert_eq!(writer.archive.count_unique_records(&catalog, &branch.generation).await.unwrap(), expected);
     }
+}
+
+#[tokio::test]
+async fn a_marker_keeps_its_source_until_a_later_point_even_if_points_are_unreadable() {
+    let mut writer = Writer::new();
+    let source = writer.take_point().await.generation;
+    writer.generation = generation_name(1000, Uuid::ZERO);
+    writer.archive.mark_restore(&writer.generation, 2, &source).await.unwrap();
+    let newest = writer.take_point().await;
+    writer.archive.bucket().put(&newest.to_string(), vec![Bytes::from_static(b"damaged")]).await.unwrap();
+    let error = writer.archive.delete_generation(&source, 0).await.unwrap_err();
+    assert!(error.to_string().contains("is restoring a topic"), "{error}");
+
+    writer.take_point().await;
+    writer.archive.refuse_running_restores(&writer.archive.catalog().await.unwrap(), &source).await.unwrap();
+    writer.sweep(0, 10).await;
+    let mut keys = Vec::new();
+    writer.archive.bucket().list("shared", &mut |object| keys.push(object.key)).await.unwrap();
+    assert!(!keys.is_empty() && keys.iter().all(|key| !key.contains("-restore-")), "{keys:?}");
 }

@@ -72,6 +72,7 @@ impl Collected {
     }
 }
 
+/// The generations that unfinished restores are reading.
 fn restore_sources(image: &Image) -> BTreeSet<String> {
     let unfinished: BTreeSet<_> = image.restoring_topics().map(|topic| topic.id).collect();
     let restores = image.topic_restores().filter(|(id, _)| unfinished.contains(id));
@@ -126,8 +127,10 @@ impl Backup {
             defaults: saved_defaults(self.cluster.partitions()),
             same_topics_since: Some(same_topics_since),
             lacks,
-            restore_sources: restore_sources(&image),
         };
+        for source in restore_sources(&image) {
+            archive.mark_restore(&key.generation, key.number, &source).await?;
+        }
         archive.put_point(&key, &point).await?;
         self.uploader.bucket_check.confirm_directory(&key.generation, &[key.to_string()]).await?;
         Ok(LastPoint {

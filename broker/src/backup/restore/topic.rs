@@ -8,7 +8,7 @@ use protocol::ErrorCode;
 use state::cluster::{
     ApiError, BackupChange, BlockRef, Image, MetadataVersion, SCHEMAS_TOPIC, check_topic_name, is_internal,
 };
-use tracing::{info, warn};
+use tracing::info;
 
 use super::plan::{saved_topics, topic_rows};
 use super::retention::RetentionGuard;
@@ -75,19 +75,23 @@ impl Backup {
             .map_err(unavailable)?;
         let is_guarded = is_own && !has_expired && image.metadata_version() >= MetadataVersion::V4;
         restored.source.own_point_number = is_guarded.then_some(key.number);
+        self.keep_source(key).await.map_err(|error| not_started(key, &error))?;
         // Nothing else would notice that the point was deleted in the meantime.
         if !is_guarded {
             archive.point(&key.to_string()).await.map_err(unavailable)?;
         }
         self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
         info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
-        // Only a point that begins after the change is sure to name the source.
-        if let Some(state) = self.cluster.image().backup().filter(|state| state.generation != key.generation)
-            && let Err(error) = archive.mark_restore(&state.generation, state.last_point_number, &key.generation).await
-        {
-            warn!(%error, generation = key.generation, "failed to record the restore in the bucket; do not delete that generation until it has finished");
-        }
+        // A point that began just before the change does not know of the restore, and would end the first marker.
+        self.keep_source(key).await.map_err(|error| unprotected(key, &error))?;
         Ok(key.time_ms)
+    }
+
+    /// Prevents the deletion of a point's generation until the next restore point.
+    async fn keep_source(&self, source: &PointKey) -> Result<(), ArchiveError> {
+        let image = self.cluster.image();
+        let Some(state) = image.backup() else { return Ok(()) };
+        self.remote.archive.mark_restore(&state.generation, state.last_point_number, &source.generation).await
     }
 
     /// Finds the first of `points`, which are ordered newest first, that has the topic.
@@ -168,6 +172,23 @@ fn expired(key: &PointKey) -> ApiError {
         key.generation
     );
     ApiError::new(ErrorCode::INVALID_REQUEST, message)
+}
+
+fn not_started(source: &PointKey, error: &ArchiveError) -> ApiError {
+    let message = format!(
+        "The restore has not started, because it must first write to the bucket to protect generation {} from deletion: {error}",
+        source.generation
+    );
+    ApiError::new(ErrorCode::KAFKA_STORAGE_ERROR, message)
+}
+
+fn unprotected(source: &PointKey, error: &ArchiveError) -> ApiError {
+    let message = format!(
+        "The restore has started, but the bucket then failed: {error}. Follow it with `ottla doctor`, and keep generation {} \
+         until it has finished.",
+        source.generation
+    );
+    ApiError::new(ErrorCode::KAFKA_STORAGE_ERROR, message)
 }
 
 fn unavailable(error: ArchiveError) -> ApiError {
