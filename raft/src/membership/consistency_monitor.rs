@@ -2,7 +2,7 @@
 //!
 //! The node polls the configured nodes, so every node learns every other node's address and log position. Polling also
 //! detects the conditions under which the node must stop: its metadata image differs from the cluster's, it has been
-//! fenced by `ottla cluster recover`, or it has been removed from the cluster.
+//! fenced by `ottla cluster recover`, or it has been removed from the cluster or replaced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,6 +59,13 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
             node.is_removed.send_replace(true);
             return;
         }
+        if is_replaced(node, handles, &round) {
+            return node.fail(format!(
+                "another data directory with node.id={} has replaced this one in the cluster. This node's files are \
+                 unchanged. If the other is no longer in use, restart this node to join again",
+                node.me.node_id
+            ));
+        }
         mismatches = match compare_images(node, handles, &round).await {
             ImageComparison::Equal => 0,
             ImageComparison::Unknown => mismatches,
@@ -80,6 +87,19 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
         let is_departing = handles.published.image().node_state(node.me.node_id).removal == Some(Removal::Removed);
         sleep(if has_controller && !is_departing { POLL_INTERVAL } else { LEADERLESS_POLL_INTERVAL }).await;
     }
+}
+
+/// Whether the controller has dropped this member for a later one of the same node. It then sends no more metadata, and the
+/// broker would serve its last image indefinitely.
+fn is_replaced(node: &Node, handles: &RaftHandles, round: &PollRound) -> bool {
+    let own = node.me.member();
+    let has_replaced = |info: &NodeInfo| {
+        info.members.values().all(|member| member.directory_id != own.directory_id)
+            // After a failover has discarded this node's join, the other may even have the same Raft id.
+            && info.members.iter().any(|(id, member)| member.node_id == own.node_id && *id >= handles.id)
+    };
+    // A node that was formatted again may claim to be the controller beside the real one.
+    !node.is_active_controller(handles) && round.has_active_controller() && round.active_controllers().all(has_replaced)
 }
 
 /// Logs that there is no controller, unless one that the poll did not include responds. Returns when to check again.

@@ -42,7 +42,13 @@ impl PollRound {
     }
 
     pub(super) fn has_active_controller(&self) -> bool {
-        self.responses.iter().any(|(_, info)| info.status.as_ref().is_some_and(|status| status.is_active_controller))
+        self.active_controllers().next().is_some()
+    }
+
+    /// The reports of the nodes that claim to be the active controller.
+    pub(super) fn active_controllers(&self) -> impl Iterator<Item = &NodeInfo> {
+        let reports = self.responses.iter().map(|(_, info)| info);
+        reports.filter(|info| info.status.as_ref().is_some_and(|status| status.is_active_controller))
     }
 
     /// Describes the nodes that did not respond.

@@ -1,9 +1,13 @@
 //! `--join`: a standalone node grows into a cluster.
 
+use rustix::process::Signal;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::supervisor::Supervisor;
 
-use super::{await_exit, prepare, run_failing, run_ok, start, until_logged, until_quorum, until_ready, until_replicas};
+use super::{
+    await_exit, creates_topic, prepare, run_failing, run_ok, start, until_logged, until_quorum, until_ready,
+    until_replicas,
+};
 use crate::acked_record_checks::check_acknowledged;
 use crate::load::Load;
 use crate::test_cluster::create_topic;
@@ -155,4 +159,25 @@ async fn a_node_joins_once_the_first_one_can_write_to_its_disk_again() {
     until_logged(&mut nodes, "another node cannot join until the data directory is writable").await;
     std::fs::remove_dir(obstacle).unwrap();
     until_ready(&mut nodes, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_replaced_while_unreachable_joins_again_once_its_replacement_is_gone() {
+    let (mut nodes, mut others) = prepare(5, 3, &[]);
+    let (mut replacement, original) = (others.pop().unwrap(), others.pop().unwrap());
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    start(&mut nodes, original);
+    until_ready(&mut nodes, 4).await;
+
+    nodes.node(4).signal(Signal::STOP);
+    replacement.id = 4;
+    replacement.start();
+    until_logged(&mut nodes, "node joined the metadata quorum node=4 generation=1").await;
+    replacement.kill();
+    assert!(creates_topic(&nodes.node(1).client_address(), "later").await);
+    nodes.node(4).signal(Signal::CONT);
+
+    until_logged(&mut nodes, "node joined the metadata quorum node=4 generation=2").await;
+    until_ready(&mut nodes, 4).await;
 }
