@@ -220,6 +220,26 @@ async fn a_topic_restore_does_not_start_unless_the_bucket_has_recorded_its_sourc
 }
 
 #[tokio::test]
+async fn a_topic_restore_finishes_and_says_what_to_keep_if_the_bucket_fails_as_it_starts() {
+    let (store, url) = store();
+    let (original, cluster) = start(&url, &[]).await;
+    create_topic(&cluster, "orders", 1, &[]).await;
+    produce(&cluster, "orders", 0, 0..10).await;
+    run(&original.address, "backup now");
+    drop(original);
+    let name = generations(&url).remove(0);
+    let (broker, cluster) = start(&url, &[RESTORE]).await;
+    run(&broker.address, "backup now");
+
+    store.set_mode(Mode::ReadOnlyAfterMarker);
+    let restore = format!("backup restore-topic orders --as copy --generation {name}");
+    assert_fails(&broker.address, &restore, &format!("keep generation {name} until it has finished"));
+    store.set_mode(Mode::Healthy);
+    wait_until("the topic is restored", || offset_at(&broker.address, "copy", "latest") == Some(10));
+    assert_records(&cluster, "copy", 0..10).await;
+}
+
+#[tokio::test]
 async fn a_start_with_a_mistyped_prefix_does_not_cost_the_backup() {
     let (store, url) = store();
     let (mut broker, mut cluster) = start(&url, &[]).await;

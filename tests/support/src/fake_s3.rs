@@ -33,6 +33,8 @@ pub enum Mode {
     Denying,
     /// Like `Denying`, except for reads and listings.
     ReadOnly,
+    /// Like `Healthy` until it has stored the marker of a restore, and then `ReadOnly`.
+    ReadOnlyAfterMarker,
     /// Like `Healthy`, but requires a checksum with every upload, as a bucket with Object Lock does.
     Locked,
     /// Like `Healthy`, but drops the content of large objects, for benchmarks that exclude the cost of the store.
@@ -150,6 +152,13 @@ fn handle(state: &Mutex<State>, request: Request) -> Response {
             error(400, "InvalidRequest")
         }
         Mode::Discarding | Mode::Healthy | Mode::Locked | Mode::ReadOnly => lock(state).apply(request),
+        Mode::ReadOnlyAfterMarker => {
+            let mut state = lock(state);
+            if request.method == "PUT" && request.path.contains("-restore-") {
+                state.mode = Mode::ReadOnly;
+            }
+            state.apply(request)
+        }
         Mode::Flaky => handle_with_faults(state, request),
         Mode::SlowExpiry => handle_with_slow_expiry(state, request),
         Mode::Down => Response::none(),
