@@ -10,6 +10,7 @@ use crate::catalog::Catalog;
 use crate::error::ArchiveError;
 use crate::keys::{PointKey, SliceKey, shared_point_number};
 use crate::point::PartitionPoint;
+use crate::references::Descendant;
 use crate::removal::SweepReport;
 use crate::store::Archive;
 
@@ -27,17 +28,10 @@ impl Archive {
     /// Also if a cluster or a topic is being restored from the generation.
     pub async fn delete_generation(&self, generation: &str, now_ms: i64) -> Result<SweepReport, ArchiveError> {
         let (mut catalog, mut report) = (self.catalog().await?, SweepReport::default());
-        self.refuse_running_restores(&catalog, generation).await?;
+        self.refuse_running_restores(&catalog, generation, now_ms).await?;
         let descendants = self.descendants(&catalog, generation, now_ms).await?;
-        let restoring = descendants.known.iter().find(|descendant| descendant.is_restoring());
-        if let Some(name) = restoring.map(|descendant| &descendant.name).or(descendants.unknown.as_ref()) {
-            return Err(ArchiveError::NoPoint(format!(
-                "generation {name} was restored from {generation} and has no restore point of its own yet; wait for \
-                 one, or delete {name} first"
-            )));
-        }
         // Descendants that have a restore point of their own use only slices.
-        let abandoned = Deletion::Abandoned { is_used: restoring.is_some() };
+        let abandoned = Deletion::Abandoned { is_used: descendants.known.iter().any(Descendant::is_restoring) };
         self.delete_points(catalog.points(generation), &|_| abandoned, &mut report).await?;
         let shared_reason = |key: &str| shared_point_number(key).map(|_| abandoned);
         self.delete_objects(&format!("shared/{generation}"), &shared_reason, &mut report).await?;

@@ -13,7 +13,8 @@ use crate::store::Archive;
 pub struct SweepReport {
     pub deleted_objects: u64,
     pub deleted_bytes: u64,
-    /// A generation because of which nothing was deleted: it has no restore point yet, and may need any object.
+    /// A generation because of which nothing was deleted. It may need any object: it has no restore point yet, or is
+    /// restoring a topic.
     pub waits_for: Option<String>,
 }
 

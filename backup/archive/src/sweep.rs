@@ -57,8 +57,15 @@ impl Archive {
         if points.is_empty() || report.waits_for.is_some() {
             return Ok(Some(report));
         }
-        let oldest = self.references(&points[expiry.expired_count(points)]).await?;
-        if !confirm(oldest.point.clone()).await {
+        let expired_count = expiry.expired_count(points);
+        let oldest = self.references(&points[expired_count]).await?;
+        if expired_count > 0 {
+            // A marker does not say which point is being read.
+            report.waits_for = self.restoring_generation(catalog, generation).await?;
+        }
+        if report.waits_for.is_some() {
+            return Ok(Some(report));
+        } else if !confirm(oldest.point.clone()).await {
             return Ok(None);
         }
         let sources = descendants.known.iter().filter(|descendant| descendant.is_restoring());

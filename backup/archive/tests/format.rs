@@ -431,7 +431,7 @@ async fn offsets_that_an_unclean_election_may_have_reused_are_no_second_copy() {
 }
 
 #[tokio::test]
-async fn a_marker_keeps_its_source_until_a_later_point_even_if_points_are_unreadable() {
+async fn a_marker_keeps_its_source_until_a_later_complete_point_even_if_points_are_unreadable() {
     let mut writer = Writer::new();
     let source = writer.take_point().await.generation;
     writer.generation = generation_name(1000, Uuid::ZERO);
@@ -441,10 +441,51 @@ async fn a_marker_keeps_its_source_until_a_later_point_even_if_points_are_unread
     let error = writer.archive.delete_generation(&source, 0).await.unwrap_err();
     assert!(error.to_string().contains("is restoring a topic"), "{error}");
 
+    writer.take_point_at(3, true).await;
+    assert!(
+        writer.archive.delete_generation(&source, 0).await.is_err(),
+        "a partial point may lack the topic's records"
+    );
+
     writer.take_point().await;
-    writer.archive.refuse_running_restores(&writer.archive.catalog().await.unwrap(), &source).await.unwrap();
+    writer.archive.refuse_running_restores(&writer.archive.catalog().await.unwrap(), &source, 0).await.unwrap();
     writer.sweep(0, 10).await;
     let mut keys = Vec::new();
     writer.archive.bucket().list("shared", &mut |object| keys.push(object.key)).await.unwrap();
     assert!(!keys.is_empty() && keys.iter().all(|key| !key.contains("-restore-")), "{keys:?}");
+}
+
+#[tokio::test]
+async fn no_point_expires_while_another_generation_restores_from_one() {
+    let mut writer = Writer::new();
+    let (first, second) = (writer.take_point().await, writer.take_point().await);
+    let other = generation_name(1000, Uuid::ZERO);
+    writer.generation.clone_from(&other);
+    let marked = writer.take_point().await;
+    writer.archive.mark_restore(&other, marked.number, &first.generation).await.unwrap();
+    writer.generation.clone_from(&first.generation);
+    assert_eq!(writer.sweep(0, 10).await, [first.clone(), second.clone()]);
+
+    writer.generation = other;
+    writer.take_point().await;
+    writer.generation = first.generation;
+    assert_eq!(writer.sweep(0, 10).await, [second]);
+}
+
+#[tokio::test]
+async fn a_generation_is_kept_until_the_one_restored_from_it_has_a_complete_point() {
+    let (mut writer, description) =
+        (Writer::new(), Generation { origin: Some(Origin::default()), ..Default::default() });
+    writer.append(5).await;
+    let source = writer.take_point().await;
+    writer.generation = generation_name(1000, Uuid::ZERO);
+    let successor = description.successor(&source.generation, source.number, Some("latest".to_owned()));
+    writer.archive.put_generation(&source.generation, &description).await.unwrap();
+    writer.archive.put_generation(&writer.generation, &successor).await.unwrap();
+    for is_partial in [true, false] {
+        let error = writer.archive.delete_generation(&source.generation, 0).await.unwrap_err();
+        assert!(error.to_string().contains("has no complete restore point"), "{error}");
+        writer.take_point_at(2000, is_partial).await;
+    }
+    writer.archive.delete_generation(&source.generation, 0).await.unwrap();
 }

@@ -64,8 +64,8 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
     let Some(report) = swept else { return Ok(false) };
     if let Some(name) = report.waits_for {
         return Err(BackupError::Failed(format!(
-            "generation {name} has no restore point yet, and may need any of them; wait for its cluster, or remove it with \
-             `ottla backup delete {name}`"
+            "generation {name} is restoring or has no restore point yet, and may need any of them; wait for its cluster, or \
+             remove it with `ottla backup delete {name}`"
         )));
     } else if report.deleted_objects > 0 {
         info!(

@@ -62,7 +62,7 @@ pub(super) async fn run(archive: &Archive, args: &DeleteArgs, own_generation: Op
     if own_generation == Some(name) {
         return refuse("belongs to the running cluster", "see `ottla backup list` for the others");
     }
-    archive.refuse_running_restores(&catalog, name).await?;
+    archive.refuse_running_restores(&catalog, name, now_ms()).await?;
     if !dependents.is_empty() && !is_replaced {
         let remedy = "if that is a drill, delete it instead; if it has replaced this cluster for good, name it with --replaced-by";
         return refuse(&format!("has tiered records that generation {} depends on", dependents.join(" and ")), remedy);

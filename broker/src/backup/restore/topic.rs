@@ -87,7 +87,7 @@ impl Backup {
         Ok(key.time_ms)
     }
 
-    /// Prevents the deletion of a point's generation until the next restore point.
+    /// Prevents the deletion of a point's generation until the next complete restore point.
     async fn keep_source(&self, source: &PointKey) -> Result<(), ArchiveError> {
         let image = self.cluster.image();
         let Some(state) = image.backup() else { return Ok(()) };
