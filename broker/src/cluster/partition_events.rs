@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use state::cluster::{Change, Image, NO_LEADER, PartitionState, changes};
-use tracing::info;
+use tracing::{info, warn};
 
 /// The maximum number of partitions that one log line lists by name.
 const MAX_PARTITIONS_PER_LINE: usize = 10;
@@ -90,9 +90,12 @@ fn log_event(event: &PartitionEvent, affected: &AffectedPartitions) {
         PartitionEvent::LeaderChanged { previous_leader, leader: NO_LEADER, .. } => {
             info!(previous_leader, leader_epoch, count, %partitions, "partition offline: no leader");
         }
-        PartitionEvent::LeaderChanged { previous_leader, leader, is_unclean } => {
-            let unclean = is_unclean.then_some(true);
-            info!(leader, previous_leader, leader_epoch, unclean, count, %partitions, "partition leader changed");
+        PartitionEvent::LeaderChanged { previous_leader, leader, is_unclean: true } => warn!(
+            leader, previous_leader, leader_epoch, unclean = true, count, %partitions,
+            "partition leader changed to a replica that may lack committed records"
+        ),
+        PartitionEvent::LeaderChanged { previous_leader, leader, is_unclean: false } => {
+            info!(leader, previous_leader, leader_epoch, count, %partitions, "partition leader changed");
         }
         PartitionEvent::IsrShrank { removed, isr } => info!(?removed, ?isr, count, %partitions, "ISR shrank"),
         PartitionEvent::IsrExpanded { added, isr } => info!(?added, ?isr, count, %partitions, "ISR expanded"),
