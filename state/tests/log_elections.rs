@@ -301,6 +301,58 @@ fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     assert_eq!(cluster.outcome(), (1, true));
 }
 
+/// A cluster whose broker 1 leads on directory 7, which has replaced its first one, while the other brokers are down.
+fn led_by_replacement(version: u16, replicas: &[i32]) -> Cluster {
+    let mut cluster = Cluster::new(replicas, "1");
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+    (2..=3).for_each(|id| cluster.fence(id));
+    cluster.restart_with(1, |new| new.directory_id = Uuid([7; 16]));
+    cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
+    cluster.alter_isr(&[1]);
+    cluster
+}
+
+#[test]
+fn a_replaced_directory_that_returns_waits_for_the_one_with_the_only_complete_replica() {
+    for replicas in [&[1][..], &[1, 2]] {
+        let mut cluster = led_by_replacement(4, replicas);
+        cluster.restart(2);
+        // Only the first start on the earlier directory knows that it was replaced.
+        for lost_records in [true, false] {
+            cluster.restart_with(1, |new| new.lost_records = lost_records);
+            cluster.send_finding(1, ReplicaFinding::Loss(Loss::Unflushed));
+            replicas.iter().for_each(|id| cluster.report(*id, records(10)));
+            assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::DirectoryOutdated(1)), "{replicas:?}");
+        }
+        cluster.restart_with(1, |new| (new.directory_id, new.lost_records) = (Uuid([7; 16]), true));
+        cluster.report(1, log(&[(cluster.partition().unclean_epoch.unwrap(), 0)], 30, 30));
+        assert_eq!(cluster.partition().leader, 1, "{replicas:?}");
+    }
+}
+
+#[test]
+fn a_replaced_directory_that_returns_leads_after_an_unclean_election_or_below_version_4() {
+    for version in [3, 4] {
+        let mut cluster = led_by_replacement(version, &[1]);
+        cluster.restart_with(1, |new| new.lost_records = true);
+        cluster.report(1, records(10));
+        if version == 4 {
+            cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
+        }
+        assert_eq!(cluster.outcome(), (1, true), "version {version}");
+    }
+}
+
+#[test]
+fn a_replaced_directory_that_returns_leads_if_its_replacement_never_did() {
+    let mut cluster = Cluster::new(&[1], "1");
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    cluster.restart_with(1, |new| new.directory_id = Uuid([7; 16]));
+    cluster.restart_with(1, |new| new.lost_records = true);
+    cluster.report(1, records(10));
+    assert_eq!(cluster.partition().leader, 1);
+}
+
 #[test]
 fn a_loss_takes_a_replica_out_of_the_isr_and_fences_its_earlier_fetches() {
     let mut cluster = Cluster::new(&[1, 2, 3], "3");

@@ -53,6 +53,7 @@ pub(super) async fn register(
         let last = image.broker(config.node_id);
         let replaces_epoch = last.map_or(-1, |last| last.epoch);
         let has_new_disk = last.is_some_and(|last| last.directory_id != quorum.directory_id());
+        let was_replaced = has_new_disk && quorum.was_restored() && last.is_some_and(|last| predates(&histories, last));
         let last = last.filter(|_| is_cluster_member && !has_new_disk);
         let is_stale_dir = |history: &DirHistory| last.is_some_and(|last| history.is_stale(last));
         // A stale metadata directory affects all replicas, because it has the record of their directories.
@@ -77,7 +78,7 @@ pub(super) async fn register(
             rack: config.rack.clone(),
             fenced: config.membership.is_some(),
             replaces_epoch,
-            lost_records: has_partial_loss && !reports_by_partition || is_stale,
+            lost_records: has_partial_loss && !reports_by_partition || is_stale || was_replaced,
         });
         match propose_until_applied(quorum, command).await?.into_broker_epoch() {
             Ok(epoch) => {
@@ -87,14 +88,12 @@ pub(super) async fn register(
                          missing records will be fetched from other brokers"
                     );
                 }
-                if reports_by_partition {
-                    let replica = BrokerIncarnation { broker_id: config.node_id, broker_epoch: epoch };
-                    if lost_power {
-                        report_power_loss(quorum, config, replica).await?;
-                    }
-                    if !is_stale && !stale_dirs.is_empty() {
-                        report_stale_dirs(quorum, dir_set, &stale_dirs, replica).await?;
-                    }
+                let replica = BrokerIncarnation { broker_id: config.node_id, broker_epoch: epoch };
+                if reports_by_partition && lost_power {
+                    report_power_loss(quorum, config, replica).await?;
+                }
+                if reports_by_partition && !is_stale && !stale_dirs.is_empty() {
+                    report_stale_dirs(quorum, dir_set, &stale_dirs, replica).await?;
                 }
                 if is_cluster_member {
                     dir_set.prepare_each(|_, log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
@@ -180,6 +179,12 @@ impl DirHistory {
         // copy taken while the broker was running.
         is_unknown || last.in_controlled_shutdown && !self.was_clean
     }
+}
+
+/// Whether the broker has run on these directories, but its last registration used none of them.
+fn predates(histories: &Histories, last: &BrokerRegistration) -> bool {
+    let mut incarnations = histories.values().flat_map(|history| &history.incarnations).peekable();
+    incarnations.peek().is_some() && incarnations.all(|id| *id != last.incarnation_id)
 }
 
 fn read_histories(quorum: &Quorum, config: &BrokerConfig, dir_set: &DirSet) -> Result<Histories, StorageError> {

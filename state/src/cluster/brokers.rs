@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use protocol::ErrorCode;
+use protocol::{ErrorCode, Uuid};
 
 use super::api_error::ApiError;
 use super::command::{BrokerIncarnation, RegisterBroker};
@@ -18,6 +18,8 @@ enum RetainedData {
     /// The tails of the logs may be lost.
     Partial,
     Nothing,
+    /// The broker is back on a data directory that the one with this ID had replaced.
+    OlderThan(Uuid),
 }
 
 impl Image {
@@ -36,7 +38,8 @@ impl Image {
                 return Err(ApiError::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
             }
             if old.directory_id != new.directory_id {
-                retained = RetainedData::Nothing;
+                let is_outdated = new.lost_records && self.metadata_version >= MetadataVersion::V4;
+                retained = if is_outdated { RetainedData::OlderThan(old.directory_id) } else { RetainedData::Nothing };
             }
         }
         self.check_directory(new)?;
@@ -90,7 +93,7 @@ impl Image {
                 _ if partition.replicas == [broker_id] => {}
                 RetainedData::All => {}
                 RetainedData::Partial => partition.remove_from_isr_and_elr(broker_id),
-                RetainedData::Nothing => partition.remove_wiped_replica(broker_id),
+                RetainedData::Nothing | RetainedData::OlderThan(_) => partition.remove_wiped_replica(broker_id),
             }
             match is_fenced {
                 true => partition.move_to_elr(broker_id),
@@ -108,6 +111,7 @@ impl Image {
             // Only a standalone broker registers unfenced. It has no peers to compare its logs with.
             _ if !is_fenced => partition.revoke_leadership(broker_id),
             RetainedData::Nothing => partition.record_loss(broker_id, Loss::Everything),
+            RetainedData::OlderThan(newer_id) => partition.record_outdated_directory(broker_id, newer_id),
             _ if partition.is_sole_replica(broker_id) => partition.move_to_elr(broker_id),
             RetainedData::Partial => partition.record_loss(broker_id, Loss::Partial),
             RetainedData::All => partition.demote_to_candidate(broker_id),

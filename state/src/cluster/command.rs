@@ -200,7 +200,7 @@ pub struct RegisterBroker {
     pub replaces_epoch: i64,
     /// Whether the broker's logs may lack records that it has acknowledged: its data directory is an older copy or,
     /// below metadata version 2, the machine lost power. Such a broker leaves the ISR and ELR of every partition that
-    /// has other replicas.
+    /// has other replicas. With another `directory_id` than before, it means that the last directory had replaced this one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost_records: bool,
 }

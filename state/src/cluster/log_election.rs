@@ -8,6 +8,8 @@
 use std::cmp::Reverse;
 use std::fmt;
 
+use protocol::Uuid;
+
 use super::image::Image;
 use super::log_election_state::{LogReport, Loss, ReplicaLoss};
 use super::log_summary::{LogPosition, LogSummary};
@@ -26,6 +28,8 @@ pub enum LeaderlessReason {
     BestLogDamaged(i32),
     /// A replica lost its data, and no other replica has any.
     AllDataLost,
+    /// This broker is back on an earlier data directory, and the only complete replica is in the one that had replaced it.
+    DirectoryOutdated(i32),
 }
 
 impl fmt::Display for LeaderlessReason {
@@ -38,6 +42,12 @@ impl fmt::Display for LeaderlessReason {
             LeaderlessReason::BestLogDamaged(id) => write!(f, "the most complete log, on broker {id}, is damaged"),
             LeaderlessReason::AllDataLost => {
                 f.write_str("a replica lost its data, and no other replica has any records")
+            }
+            LeaderlessReason::DirectoryOutdated(id) => {
+                write!(
+                    f,
+                    "broker {id} is back on an earlier data directory, and its replacement may have newer records"
+                )
             }
         }
     }
@@ -74,11 +84,22 @@ impl PartitionState {
     pub(super) fn record_loss(&mut self, broker_id: i32, loss: Loss) {
         self.demote_to_candidate(broker_id);
         let election = &mut self.log_election;
-        let loss = election.loss_of(broker_id).map_or(loss, |entry| entry.max(loss));
-        election.losses.retain(|entry| entry.broker_id != broker_id);
-        election.losses.push(ReplicaLoss { broker_id, loss });
+        let earlier = election.losses.extract_if(.., |entry| entry.broker_id == broker_id).last();
+        let loss = earlier.map_or(loss, |entry| entry.loss.max(loss));
+        let newer_directory_id = earlier.and_then(|entry| entry.newer_directory_id);
+        election.losses.push(ReplicaLoss { broker_id, loss, newer_directory_id });
         if loss > Loss::Unflushed {
             election.candidates.retain(|id| *id != broker_id);
+        }
+    }
+
+    /// Records that a broker is back on a data directory that the one with `newer_id` had replaced. That is no sign of a lost
+    /// disk: an unreachable node returns by itself, and takes over while its replacement restarts.
+    pub(super) fn record_outdated_directory(&mut self, broker_id: i32, newer_id: Uuid) {
+        let had_only_copy = self.electable_replicas().eq([broker_id]);
+        self.record_loss(broker_id, Loss::Everything);
+        if had_only_copy && let Some(entry) = self.log_election.losses.last_mut() {
+            entry.newer_directory_id = Some(newer_id);
         }
     }
 
@@ -204,12 +225,22 @@ impl Image {
         if !unreported_replicas.is_empty() && !self.can_elect_without(partition, &unreported_replicas) {
             return Err(LeaderlessReason::ReplicasDown(unreported_replicas));
         }
+        if let Some(broker_id) = self.outdated_replica(partition) {
+            return Err(LeaderlessReason::DirectoryOutdated(broker_id));
+        }
         let is_longer = |report: &&LogReport| report.is_damaged && best.is_none_or(|best| report.log.end > best.end);
         if let Some(damaged) = self.active_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
             return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
         let was_wiped = partition.log_election.losses.iter().any(|entry| entry.loss == Loss::Everything);
         best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)
+    }
+
+    /// The broker that has left the data directory with the only complete replica for an earlier one.
+    fn outdated_replica(&self, partition: &PartitionState) -> Option<i32> {
+        partition.log_election.losses.iter().find_map(|entry| {
+            (entry.newer_directory_id? != self.broker(entry.broker_id)?.directory_id).then_some(entry.broker_id)
+        })
     }
 
     /// Whether the election may proceed without the `down` replicas, although no reported log is known to have all

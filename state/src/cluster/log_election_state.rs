@@ -1,9 +1,11 @@
 //! The partition metadata for electing a leader by comparing replica logs: the candidates, known data losses and
 //! reported logs. `log_election.rs` runs the election.
 
+use protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
 use super::log_summary::LogSummary;
+use super::serde_adapters;
 
 /// What a replica is known to have lost, in ascending severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +26,10 @@ pub struct ReplicaLoss {
     pub broker_id: i32,
     /// The severity of the loss.
     pub loss: Loss,
+    /// The data directory that had the only complete replica when the broker returned to an earlier one. Recorded from
+    /// metadata version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_adapters::optional_uuid")]
+    pub newer_directory_id: Option<Uuid>,
 }
 
 /// A summary of one replica's log, which the replica reports to the controller while the partition has no leader.

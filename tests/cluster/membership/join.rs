@@ -1,12 +1,13 @@
 //! `--join`: a standalone node grows into a cluster.
 
 use rustix::process::Signal;
+use test_support::backup::run_with_input;
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::supervisor::Supervisor;
 
 use super::{
-    await_exit, creates_topic, prepare, run_failing, run_ok, start, until_logged, until_quorum, until_ready,
-    until_replicas,
+    await_exit, creates_topic, prepare, run_failing, run_ok, start, until_logged, until_node_logged, until_quorum,
+    until_ready, until_replicas,
 };
 use crate::acked_record_checks::check_acknowledged;
 use crate::load::Load;
@@ -180,4 +181,36 @@ async fn a_node_that_was_replaced_while_unreachable_joins_again_once_its_replace
 
     until_logged(&mut nodes, "node joined the metadata quorum node=4 generation=2").await;
     until_ready(&mut nodes, 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replaced_node_that_returns_does_not_reuse_the_offsets_of_its_replacement() {
+    let (mut nodes, mut others) = prepare(5, 3, &[]);
+    let (mut replacement, original) = (others.pop().unwrap(), others.pop().unwrap());
+    replacement.id = 4;
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    start(&mut nodes, original);
+    until_ready(&mut nodes, 4).await;
+    let address = nodes.node(1).client_address();
+    let produce = |records: &str| run_with_input(&address, "produce only", records);
+    let swap = async |nodes: &mut Supervisor, next| {
+        let mut previous = nodes.nodes.remove(&4).unwrap();
+        previous.stop();
+        start(nodes, next);
+        until_ready(nodes, 4).await;
+        previous
+    };
+    run_ok(&nodes, "kafka-topics --create --topic only --replica-assignment 4");
+    produce("given up\n");
+
+    let original = swap(&mut nodes, replacement).await;
+    run_ok(&nodes, "kafka-leader-election --election-type unclean --topic only --partition 0");
+    produce("first\nsecond\n");
+    let replacement = swap(&mut nodes, original).await;
+    until_node_logged(&mut nodes, 4, "broker 4 is back on an earlier data directory").await;
+
+    swap(&mut nodes, replacement).await;
+    until_replicas(&mut nodes, "only", |_| true).await;
+    assert_eq!(run_ok(&nodes, "consume only --from-beginning --exit-at-end"), "first\nsecond\n");
 }
