@@ -301,6 +301,34 @@ fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     assert_eq!(cluster.outcome(), (1, true));
 }
 
+/// A cluster whose in-sync brokers 1 and 2 run on empty directories, beside broker 3, which had lagged.
+fn left_with_lagging_replica(version: u16) -> Cluster {
+    let mut cluster = Cluster::stopped();
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+    cluster.restart(3);
+    cluster.send_finding(3, ReplicaFinding::Loss(Loss::Unflushed));
+    cluster.report(3, records(10));
+    for id in 1..=2 {
+        cluster.restart_with(id, |new| new.directory_id = Uuid([id as u8; 16]));
+        cluster.report(id, records(0));
+    }
+    cluster
+}
+
+#[test]
+fn a_lagging_replica_waits_for_the_disks_of_the_in_sync_ones_or_an_unclean_election() {
+    let mut cluster = left_with_lagging_replica(4);
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost));
+    cluster.restart_with(2, |new| new.lost_records = true);
+    cluster.report(2, records(20));
+    assert_eq!(cluster.partition().leader, 2);
+
+    let mut cluster = left_with_lagging_replica(4);
+    cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
+    assert_eq!(cluster.outcome(), (3, true));
+    assert_eq!(left_with_lagging_replica(3).outcome(), (3, true), "earlier releases apply the same log");
+}
+
 /// A cluster whose broker 1 leads on directory 7, which has replaced its first one, while the other brokers are down.
 fn led_by_replacement(version: u16, replicas: &[i32]) -> Cluster {
     let mut cluster = Cluster::new(replicas, "1");

@@ -100,6 +100,27 @@ async fn last_leader_with_missing_directory_does_not_truncate_followers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lagging_replica_is_not_elected_while_the_in_sync_ones_lack_their_directories() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    produce(&nodes, 2).await;
+    nodes.stop(3);
+    let records = produce(&nodes, 2).await;
+    let away = tempfile::tempdir_in(nodes.data_dirs()[&1].parent().unwrap()).unwrap();
+    for id in [2, 1] {
+        nodes.stop(id);
+        fs::rename(partition_dir(&nodes, id), away.path().join(id.to_string())).unwrap();
+    }
+    nodes.restart_all();
+    nodes.up[&3].await_line(&["ERROR", "the in-sync replicas have lost their data"]);
+    for id in [2, 1] {
+        nodes.stop(id);
+        fs::rename(away.path().join(id.to_string()), partition_dir(&nodes, id)).unwrap();
+    }
+    nodes.restart_all();
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_replicas_are_fetched_again() {
     let mut nodes = start_with_partition(&[1, 2, 3]).await;
     let records = produce(&nodes, RECORDS).await;

@@ -28,6 +28,8 @@ pub enum LeaderlessReason {
     BestLogDamaged(i32),
     /// A replica lost its data, and no other replica has any.
     AllDataLost,
+    /// The replicas that were in sync have lost their directories, and the best log is that of an out-of-sync replica.
+    InSyncReplicasLost,
     /// This broker is back on an earlier data directory, and the only complete replica is in the one that had replaced it.
     DirectoryOutdated(i32),
 }
@@ -42,6 +44,9 @@ impl fmt::Display for LeaderlessReason {
             LeaderlessReason::BestLogDamaged(id) => write!(f, "the most complete log, on broker {id}, is damaged"),
             LeaderlessReason::AllDataLost => {
                 f.write_str("a replica lost its data, and no other replica has any records")
+            }
+            LeaderlessReason::InSyncReplicasLost => {
+                f.write_str("the in-sync replicas have lost their data, and the others may lack committed records")
             }
             LeaderlessReason::DirectoryOutdated(id) => {
                 write!(
@@ -108,6 +113,15 @@ impl PartitionState {
     /// only if the replica lost records without noticing.
     pub fn is_trusted(&self, broker_id: i32) -> bool {
         self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
+    }
+
+    /// Whether `best` was out of sync, and so was every other replica that has kept its directory. One that has lost only
+    /// some records may have been in sync, and so may one whose directory is back.
+    fn is_left_with_lagging(&self, best: i32) -> bool {
+        let election = &self.log_election;
+        election.loss_of(best) != Some(Loss::Everything)
+            && election.candidates.is_empty()
+            && election.losses.iter().all(|entry| entry.loss != Loss::Partial)
     }
 
     /// Returns where `log` would end without the records that are known to be uncommitted: those from
@@ -233,7 +247,12 @@ impl Image {
             return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
         let was_wiped = partition.log_election.losses.iter().any(|entry| entry.loss == Loss::Everything);
-        best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)
+        let best = best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
+        // The disks may only be unmounted.
+        if was_wiped && self.metadata_version >= MetadataVersion::V4 && partition.is_left_with_lagging(best.broker_id) {
+            return Err(LeaderlessReason::InSyncReplicasLost);
+        }
+        Ok(best)
     }
 
     /// The broker that has left the data directory with the only complete replica for an earlier one.
