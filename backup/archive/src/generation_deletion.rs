@@ -30,7 +30,7 @@ impl Archive {
         let (mut catalog, mut report) = (self.catalog().await?, SweepReport::default());
         self.refuse_running_restores(&catalog, generation, now_ms).await?;
         let descendants = self.descendants(&catalog, generation, now_ms).await?;
-        // Descendants that have a restore point of their own use only slices.
+        // Descendants that have a complete restore point of their own use only slices.
         let abandoned = Deletion::Abandoned { is_used: descendants.known.iter().any(Descendant::is_restoring) };
         self.delete_points(catalog.points(generation), &|_| abandoned, &mut report).await?;
         let shared_reason = |key: &str| shared_point_number(key).map(|_| abandoned);

@@ -57,7 +57,7 @@ impl References {
 /// A generation that was restored or forked from another.
 pub(crate) struct Descendant {
     pub(crate) name: String,
-    /// Its oldest restore point, or the one that it is being restored from.
+    /// Its oldest restore point, or the one that it was restored from until it has a complete one.
     pub(crate) references: References,
     /// The number of the ancestor's last restore point in its history.
     branch_point: u64,
@@ -98,9 +98,12 @@ impl Archive {
     ) -> Result<Descendants, ArchiveError> {
         let mut descendants = Descendants::default();
         for (name, description) in catalog.descendants(generation) {
-            let references = match (catalog.points(name).first(), restored_point(catalog, description)) {
-                (Some(oldest), _) => self.oldest_references(oldest.clone()).await?,
-                (None, Some(source)) => self.references(source).await?,
+            let points = catalog.points(name);
+            // A partial point may lack what was restored.
+            let source = restored_point(catalog, description).filter(|_| points.iter().all(|point| point.is_partial));
+            let references = match (points.first(), source) {
+                (_, Some(source)) => self.references(source).await?,
+                (Some(oldest), None) => self.oldest_references(oldest.clone()).await?,
                 (None, None) => {
                     if generation_time_ms(name) > Some(now_ms.saturating_sub(RESTORE_MAX_MS)) {
                         descendants.unknown = Some(name.clone());

@@ -477,7 +477,7 @@ async fn a_generation_is_kept_until_the_one_restored_from_it_has_a_complete_poin
     let (mut writer, description) =
         (Writer::new(), Generation { origin: Some(Origin::default()), ..Default::default() });
     writer.append(5).await;
-    let source = writer.take_point().await;
+    let (source, newest) = (writer.take_point().await, writer.take_point().await);
     writer.generation = generation_name(1000, Uuid::ZERO);
     let successor = description.successor(&source.generation, source.number, Some("latest".to_owned()));
     writer.archive.put_generation(&source.generation, &description).await.unwrap();
@@ -485,6 +485,9 @@ async fn a_generation_is_kept_until_the_one_restored_from_it_has_a_complete_poin
     for is_partial in [true, false] {
         let error = writer.archive.delete_generation(&source.generation, 0).await.unwrap_err();
         assert!(error.to_string().contains("has no complete restore point"), "{error}");
+        let restored = std::mem::replace(&mut writer.generation, source.generation.clone());
+        assert_eq!(writer.sweep(0, 10).await, [source.clone(), newest.clone()]);
+        writer.generation = restored;
         writer.take_point_at(2000, is_partial).await;
     }
     writer.archive.delete_generation(&source.generation, 0).await.unwrap();
