@@ -3,8 +3,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::BTreeMap;
-
 use protocol::Uuid;
 use state::cluster::{
     AlterPartition, BrokerIncarnation, Command, ElectionKind, EpochStart, Image, IsrChange, LeaderlessReason,
@@ -33,10 +31,14 @@ fn records(end: i64) -> LogSummary {
 
 impl Cluster {
     fn new(replicas: &[i32], min_isr: &str) -> Cluster {
+        Cluster::with_settings(replicas, &[("min.insync.replicas", min_isr)])
+    }
+
+    fn with_settings(replicas: &[i32], settings: &[(&str, &str)]) -> Cluster {
         let mut cluster = Cluster { image: Image::default(), incarnations: 0 };
         cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V2));
         (1..=3).for_each(|id| cluster.restart(id));
-        let configs = BTreeMap::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
+        let configs = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         let assignments = vec![replicas.to_vec()];
         let topic =
             NewTopic { name: "t".to_owned(), id: PARTITION.topic_id, assignments, configs, ..Default::default() };
@@ -329,6 +331,73 @@ fn a_lagging_replica_waits_for_the_disks_of_the_in_sync_ones_or_an_unclean_elect
     assert_eq!(left_with_lagging_replica(3).outcome(), (3, true), "earlier releases apply the same log");
 }
 
+/// Starts a broker on a new, empty directory.
+fn start_empty(cluster: &mut Cluster, id: i32) {
+    let directory_id = Uuid([200 + cluster.incarnations; 16]);
+    cluster.restart_with(id, |new| new.directory_id = directory_id);
+}
+
+#[test]
+fn a_lagging_replica_is_not_elected_because_it_has_reported_a_loss_of_its_own() {
+    for was_unmounted in [true, false] {
+        let mut cluster = left_with_lagging_replica(4);
+        if was_unmounted {
+            start_empty(&mut cluster, 3);
+        }
+        cluster.restart_with(3, |new| new.lost_records = true);
+        cluster.report(3, records(10));
+        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{was_unmounted}");
+    }
+}
+
+#[test]
+fn a_lagging_replica_may_lead_once_an_in_sync_disk_shows_that_it_is_complete() {
+    let mut cluster = Cluster::new(&[3, 1, 2], "2");
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
+    (1..=2).for_each(|id| start_empty(&mut cluster, id));
+    (1..=3).for_each(|id| cluster.restart_with(id, |new| new.lost_records = id != 3));
+    (1..=3).for_each(|id| cluster.report(id, records(10)));
+    assert_eq!(cluster.partition().leader, 3);
+}
+
+#[test]
+fn a_replica_that_was_being_fetched_again_does_not_replace_a_leader_whose_disk_is_absent() {
+    for min_isr in ["1", "2"] {
+        let mut cluster = Cluster::new(&[1, 2], min_isr);
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+        [2, 1].into_iter().for_each(|id| start_empty(&mut cluster, id));
+        cluster.report(1, records(0));
+        cluster.report(2, records(5));
+        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{min_isr}");
+    }
+}
+
+#[test]
+fn a_sole_replica_leads_with_records_that_were_moved_to_its_new_directory() {
+    let mut cluster = Cluster::new(&[1], "1");
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    start_empty(&mut cluster, 1);
+    cluster.report(1, records(10));
+    assert_eq!(cluster.partition().leader, 1);
+}
+
+#[test]
+fn an_automatic_unclean_election_waits_for_replicas_that_start_together() {
+    for (version, leader) in [(3, 1), (4, 3)] {
+        let mut cluster = Cluster::with_settings(&[1, 2, 3], &[("unclean.leader.election.enable", "true")]);
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+        [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
+        start_empty(&mut cluster, 1);
+        cluster.send_report(LogReport { broker_id: 1, log: records(0), is_damaged: false, has_waited: false });
+        cluster.restart(3);
+        if cluster.partition().leader == NO_LEADER {
+            cluster.report(3, records(10));
+        }
+        assert_eq!(cluster.outcome(), (leader, true), "version {version}");
+    }
+}
+
 /// A cluster whose broker 1 leads on directory 7, which has replaced its first one, while the other brokers are down.
 fn led_by_replacement(version: u16, replicas: &[i32]) -> Cluster {
     let mut cluster = Cluster::new(replicas, "1");
@@ -350,11 +419,29 @@ fn a_replaced_directory_that_returns_waits_for_the_one_with_the_only_complete_re
             cluster.restart_with(1, |new| new.lost_records = lost_records);
             cluster.send_finding(1, ReplicaFinding::Loss(Loss::Unflushed));
             replicas.iter().for_each(|id| cluster.report(*id, records(10)));
-            assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::DirectoryOutdated(1)), "{replicas:?}");
+            assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{replicas:?}");
         }
         cluster.restart_with(1, |new| (new.directory_id, new.lost_records) = (Uuid([7; 16]), true));
         cluster.report(1, log(&[(cluster.partition().unclean_epoch.unwrap(), 0)], 30, 30));
         assert_eq!(cluster.partition().leader, 1, "{replicas:?}");
+    }
+}
+
+#[test]
+fn a_replaced_directory_that_returns_is_not_elected_after_further_empty_starts() {
+    for emptied in [1, 2] {
+        let mut cluster = led_by_replacement(4, &[1, 2]);
+        cluster.restart(2);
+        if emptied == 1 {
+            start_empty(&mut cluster, 1);
+        } else {
+            cluster.alter_isr(&[1, 2]);
+        }
+        cluster.restart_with(1, |new| new.lost_records = true);
+        start_empty(&mut cluster, 2);
+        cluster.report(1, records(10));
+        cluster.report(2, records(0));
+        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{emptied}");
     }
 }
 

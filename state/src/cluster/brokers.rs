@@ -18,8 +18,6 @@ enum RetainedData {
     /// The tails of the logs may be lost.
     Partial,
     Nothing,
-    /// The broker is back on a data directory that the one with this ID had replaced.
-    OlderThan(Uuid),
 }
 
 impl Image {
@@ -38,12 +36,12 @@ impl Image {
                 return Err(ApiError::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
             }
             if old.directory_id != new.directory_id {
-                let is_outdated = new.lost_records && self.metadata_version >= MetadataVersion::V4;
-                retained = if is_outdated { RetainedData::OlderThan(old.directory_id) } else { RetainedData::Nothing };
+                retained = RetainedData::Nothing;
             }
         }
         self.check_directory(new)?;
         self.readmit_broker(new.broker_id)?;
+        let old_directory_id = self.tracked_directory(new.broker_id);
         let registration = BrokerRegistration {
             broker_id: new.broker_id,
             epoch: self.next_broker_epoch,
@@ -57,7 +55,7 @@ impl Image {
         self.next_broker_epoch += 1;
         Arc::make_mut(&mut self.brokers).insert(new.broker_id, Arc::new(registration));
         match self.metadata_version >= MetadataVersion::V2 {
-            true => self.handle_restart_v2(new.broker_id, retained, new.fenced),
+            true => self.handle_restart_v2(new, retained, old_directory_id),
             false => self.handle_restart_v1(new.broker_id, retained, new.fenced),
         }
         Ok(self.next_broker_epoch - 1)
@@ -93,7 +91,7 @@ impl Image {
                 _ if partition.replicas == [broker_id] => {}
                 RetainedData::All => {}
                 RetainedData::Partial => partition.remove_from_isr_and_elr(broker_id),
-                RetainedData::Nothing | RetainedData::OlderThan(_) => partition.remove_wiped_replica(broker_id),
+                RetainedData::Nothing => partition.remove_wiped_replica(broker_id),
             }
             match is_fenced {
                 true => partition.move_to_elr(broker_id),
@@ -105,15 +103,18 @@ impl Image {
     /// Updates the partitions of a restarted broker from metadata version 2 on. Unlike [`Image::handle_restart_v1`],
     /// this assumes that the broker may have lost records without noticing. The broker therefore leads a replicated
     /// partition only after it has rejoined the ISR or its log has been compared with the other replicas' logs.
-    fn handle_restart_v2(&mut self, broker_id: i32, retained: RetainedData, is_fenced: bool) {
+    fn handle_restart_v2(&mut self, new: &RegisterBroker, retained: RetainedData, old_directory_id: Option<Uuid>) {
+        let broker_id = new.broker_id;
         let is_affected = |partition: &PartitionState| partition.replicas.contains(&broker_id);
         self.update_partitions(is_affected, |partition| match retained {
             // Only a standalone broker registers unfenced. It has no peers to compare its logs with.
-            _ if !is_fenced => partition.revoke_leadership(broker_id),
-            RetainedData::Nothing => partition.record_loss(broker_id, Loss::Everything),
-            RetainedData::OlderThan(newer_id) => partition.record_outdated_directory(broker_id, newer_id),
+            _ if !new.fenced => partition.revoke_leadership(broker_id),
+            RetainedData::Nothing => {
+                partition.record_loss(broker_id, Loss::Everything, old_directory_id);
+                partition.log_election.record_directory(broker_id, new.directory_id, new.lost_records);
+            }
             _ if partition.is_sole_replica(broker_id) => partition.move_to_elr(broker_id),
-            RetainedData::Partial => partition.record_loss(broker_id, Loss::Partial),
+            RetainedData::Partial => partition.record_loss(broker_id, Loss::Partial, old_directory_id),
             RetainedData::All => partition.demote_to_candidate(broker_id),
         });
     }
@@ -185,10 +186,13 @@ impl Image {
     /// lost. It can then lead a replicated partition without catching up only if an operator forces that.
     pub(super) fn unregister_broker(&mut self, broker_id: i32) -> Result<(), ApiError> {
         self.check_unregistration(broker_id)?;
+        let directory_id = self.tracked_directory(broker_id);
         Arc::make_mut(&mut self.brokers).remove(&broker_id);
         if self.metadata_version >= MetadataVersion::V2 {
             let is_affected = |partition: &PartitionState| partition.replicas.contains(&broker_id);
-            self.update_partitions(is_affected, |partition| partition.record_loss(broker_id, Loss::Everything));
+            self.update_partitions(is_affected, |partition| {
+                partition.record_loss(broker_id, Loss::Everything, directory_id)
+            });
             return Ok(());
         }
         let is_affected = |partition: &PartitionState| {

@@ -2,6 +2,7 @@
 //! replica has a leader.
 
 use super::image::{ConfigResource, Image};
+use super::log_election::LeaderlessReason;
 use super::log_election_state::LogElection;
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
@@ -72,7 +73,8 @@ impl Image {
         next.finish_reassignment(rules.min_isr);
         let leader_before_election = next.leader;
         let method = self.elect(rules, &mut next);
-        if next.isr.len() >= next.min_isr(rules.min_isr) {
+        let can_commit = next.isr.len() >= next.min_isr(rules.min_isr);
+        if can_commit {
             // The ISR is large enough to commit records again, so the eligible leader replicas (ELR) outside it may
             // fall behind and are no longer safe to elect.
             next.elr.clear();
@@ -81,6 +83,7 @@ impl Image {
         next.elr.retain(|id| !isr.contains(id));
         if next.leader != NO_LEADER {
             next.last_known_elr.clear();
+            next.log_election.record_leader(can_commit);
         }
         let is_dropped = |id: &i32| !next.replicas.contains(id);
         if next.leader != leader_before_election || next.leader != old.leader || old.replicas.iter().any(is_dropped) {
@@ -156,6 +159,10 @@ impl Image {
         let accepts_loss = rules.is_forced || rules.allow_unclean && self.all_active_replicas_reported(partition);
         let winner = match self.compare_logs(partition) {
             Ok(winner) => Some((winner.broker_id, ElectionMethod::ByLog { is_complete: winner.is_complete })),
+            // A broker that is just starting may have a far better log than those that were first.
+            Err(LeaderlessReason::Collecting) if !rules.is_forced && self.metadata_version >= MetadataVersion::V4 => {
+                None
+            }
             Err(_) if accepts_loss => match self.best_log(partition) {
                 Some(best) if best.is_complete => Some((best.broker_id, ElectionMethod::ByLog { is_complete: true })),
                 Some(best) => Some((best.broker_id, ElectionMethod::Unclean)),

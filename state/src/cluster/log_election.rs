@@ -11,7 +11,7 @@ use std::fmt;
 use protocol::Uuid;
 
 use super::image::Image;
-use super::log_election_state::{LogReport, Loss, ReplicaLoss};
+use super::log_election_state::{InSyncCopy, LogReport, Loss, ReplicaLoss};
 use super::log_summary::{LogPosition, LogSummary};
 use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
@@ -28,10 +28,8 @@ pub enum LeaderlessReason {
     BestLogDamaged(i32),
     /// A replica lost its data, and no other replica has any.
     AllDataLost,
-    /// The replicas that were in sync have lost their directories, and the best log is that of an out-of-sync replica.
+    /// The logs of the replicas that were in sync are missing. The others are out of sync, or on an outdated directory.
     InSyncReplicasLost,
-    /// This broker is back on an earlier data directory, and the only complete replica is in the one that had replaced it.
-    DirectoryOutdated(i32),
 }
 
 impl fmt::Display for LeaderlessReason {
@@ -46,13 +44,7 @@ impl fmt::Display for LeaderlessReason {
                 f.write_str("a replica lost its data, and no other replica has any records")
             }
             LeaderlessReason::InSyncReplicasLost => {
-                f.write_str("the in-sync replicas have lost their data, and the others may lack committed records")
-            }
-            LeaderlessReason::DirectoryOutdated(id) => {
-                write!(
-                    f,
-                    "broker {id} is back on an earlier data directory, and its replacement may have newer records"
-                )
+                f.write_str("the in-sync replicas have lost their data, and what remains may lack committed records")
             }
         }
     }
@@ -85,26 +77,20 @@ impl PartitionState {
         self.remove_from_isr_and_elr(broker_id);
     }
 
-    /// Records that a replica has lost data, and removes it from the ISR and ELR.
-    pub(super) fn record_loss(&mut self, broker_id: i32, loss: Loss) {
+    /// Records that a replica has lost data, and removes it from the ISR and ELR. `directory_id` is what
+    /// [`Image::tracked_directory`] returned before the loss.
+    pub(super) fn record_loss(&mut self, broker_id: i32, loss: Loss, directory_id: Option<Uuid>) {
         self.demote_to_candidate(broker_id);
         let election = &mut self.log_election;
         let earlier = election.losses.extract_if(.., |entry| entry.broker_id == broker_id).last();
         let loss = earlier.map_or(loss, |entry| entry.loss.max(loss));
-        let newer_directory_id = earlier.and_then(|entry| entry.newer_directory_id);
-        election.losses.push(ReplicaLoss { broker_id, loss, newer_directory_id });
+        let in_sync_copy = directory_id
+            .filter(|_| loss > Loss::Unflushed && election.candidates.contains(&broker_id))
+            .map(|directory_id| InSyncCopy { directory_id, is_in_use: true })
+            .or(earlier.and_then(|entry| entry.in_sync_copy));
+        election.losses.push(ReplicaLoss { broker_id, loss, in_sync_copy });
         if loss > Loss::Unflushed {
             election.candidates.retain(|id| *id != broker_id);
-        }
-    }
-
-    /// Records that a broker is back on a data directory that the one with `newer_id` had replaced. That is no sign of a lost
-    /// disk: an unreachable node returns by itself, and takes over while its replacement restarts.
-    pub(super) fn record_outdated_directory(&mut self, broker_id: i32, newer_id: Uuid) {
-        let had_only_copy = self.electable_replicas().eq([broker_id]);
-        self.record_loss(broker_id, Loss::Everything);
-        if had_only_copy && let Some(entry) = self.log_election.losses.last_mut() {
-            entry.newer_directory_id = Some(newer_id);
         }
     }
 
@@ -113,15 +99,6 @@ impl PartitionState {
     /// only if the replica lost records without noticing.
     pub fn is_trusted(&self, broker_id: i32) -> bool {
         self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
-    }
-
-    /// Whether `best` was out of sync, and so was every other replica that has kept its directory. One that has lost only
-    /// some records may have been in sync, and so may one whose directory is back.
-    fn is_left_with_lagging(&self, best: i32) -> bool {
-        let election = &self.log_election;
-        election.loss_of(best) != Some(Loss::Everything)
-            && election.candidates.is_empty()
-            && election.losses.iter().all(|entry| entry.loss != Loss::Partial)
     }
 
     /// Returns where `log` would end without the records that are known to be uncommitted: those from
@@ -159,6 +136,13 @@ impl PartitionState {
 }
 
 impl Image {
+    /// A broker's data directory, if this metadata version records it when a replica is lost.
+    pub(super) fn tracked_directory(&self, broker_id: i32) -> Option<Uuid> {
+        self.broker(broker_id)
+            .filter(|_| self.metadata_version >= MetadataVersion::V4)
+            .map(|broker| broker.directory_id)
+    }
+
     /// The log reports from active brokers (unfenced and not shutting down), which are the only ones that may lead.
     fn active_reports<'a>(&self, partition: &'a PartitionState) -> impl Iterator<Item = &'a LogReport> {
         partition.log_election.reports.iter().filter(|report| self.is_active(report.broker_id))
@@ -239,27 +223,13 @@ impl Image {
         if !unreported_replicas.is_empty() && !self.can_elect_without(partition, &unreported_replicas) {
             return Err(LeaderlessReason::ReplicasDown(unreported_replicas));
         }
-        if let Some(broker_id) = self.outdated_replica(partition) {
-            return Err(LeaderlessReason::DirectoryOutdated(broker_id));
-        }
         let is_longer = |report: &&LogReport| report.is_damaged && best.is_none_or(|best| report.log.end > best.end);
         if let Some(damaged) = self.active_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
             return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
         let was_wiped = partition.log_election.losses.iter().any(|entry| entry.loss == Loss::Everything);
         let best = best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
-        // The disks may only be unmounted.
-        if was_wiped && self.metadata_version >= MetadataVersion::V4 && partition.is_left_with_lagging(best.broker_id) {
-            return Err(LeaderlessReason::InSyncReplicasLost);
-        }
-        Ok(best)
-    }
-
-    /// The broker that has left the data directory with the only complete replica for an earlier one.
-    fn outdated_replica(&self, partition: &PartitionState) -> Option<i32> {
-        partition.log_election.losses.iter().find_map(|entry| {
-            (entry.newer_directory_id? != self.broker(entry.broker_id)?.directory_id).then_some(entry.broker_id)
-        })
+        if partition.log_election.lacks_in_sync_logs() { Err(LeaderlessReason::InSyncReplicasLost) } else { Ok(best) }
     }
 
     /// Whether the election may proceed without the `down` replicas, although no reported log is known to have all

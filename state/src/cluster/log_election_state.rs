@@ -26,10 +26,20 @@ pub struct ReplicaLoss {
     pub broker_id: i32,
     /// The severity of the loss.
     pub loss: Loss,
-    /// The data directory that had the only complete replica when the broker returned to an earlier one. Recorded from
-    /// metadata version 4.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_adapters::optional_uuid")]
-    pub newer_directory_id: Option<Uuid>,
+    /// Set if the replica was in sync until its loss, and nothing has been committed since. Recorded from metadata version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_sync_copy: Option<InSyncCopy>,
+}
+
+/// Where a replica had all committed records. Its disk may only be unmounted, and return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InSyncCopy {
+    /// The data directory that the broker had.
+    #[serde(with = "serde_adapters::uuid")]
+    pub directory_id: Uuid,
+    /// Whether any records that the broker has now are taken to come from that copy, rather than from an outdated directory
+    /// or an unfinished fetch.
+    pub is_in_use: bool,
 }
 
 /// A summary of one replica's log, which the replica reports to the controller while the partition has no leader.
@@ -98,6 +108,35 @@ impl LogElection {
     pub(super) fn confirm(&mut self) {
         self.candidates.clear();
         self.uncommitted_epoch = None;
+    }
+
+    /// Records that a broker has started on another data directory. A new one has only the records that the operator has
+    /// put there. One that the broker had used before is outdated, unless it is the one that was in sync.
+    pub(super) fn record_directory(&mut self, broker_id: i32, directory_id: Uuid, was_used: bool) {
+        let entry = self.losses.iter_mut().find(|entry| entry.broker_id == broker_id);
+        if let Some(copy) = entry.and_then(|entry| entry.in_sync_copy.as_mut()) {
+            copy.is_in_use = !was_used || copy.directory_id == directory_id;
+        }
+    }
+
+    /// Records that there is a leader, from which empty replicas fetch, and whether it can commit records.
+    pub(super) fn record_leader(&mut self, can_commit: bool) {
+        for ReplicaLoss { loss, in_sync_copy, .. } in &mut self.losses {
+            let update =
+                |copy: InSyncCopy| InSyncCopy { is_in_use: copy.is_in_use && *loss != Loss::Everything, ..copy };
+            *in_sync_copy = in_sync_copy.filter(|_| !can_commit).map(update);
+        }
+    }
+
+    /// Whether an in-sync replica has lost its whole log, and no replica that was in sync has any records left.
+    pub(super) fn lacks_in_sync_logs(&self) -> bool {
+        let has_records = |entry: &ReplicaLoss| {
+            entry.in_sync_copy.is_some_and(|copy| copy.is_in_use)
+                && self.report_of(entry.broker_id).is_some_and(|report| report.log.end > 0)
+        };
+        self.losses.iter().any(|entry| entry.in_sync_copy.is_some() && entry.loss == Loss::Everything)
+            && self.candidates.is_empty()
+            && !self.losses.iter().any(has_records)
     }
 
     /// Drops the entries of all replicas for which `keep` is false.

@@ -23,7 +23,7 @@ impl Image {
             image.check_finding(broker_id, partition, &report.finding)?;
             let mut next = partition.clone();
             match &report.finding {
-                ReplicaFinding::Loss(loss) => next.record_loss(broker_id, *loss),
+                ReplicaFinding::Loss(loss) => next.record_loss(broker_id, *loss, image.tracked_directory(broker_id)),
                 ReplicaFinding::Log { report, .. } => {
                     next.log_election.reports.retain(|existing| existing.broker_id != broker_id);
                     next.log_election.reports.push(LogReport { broker_id, ..report.clone() });

@@ -15,19 +15,6 @@ pub(crate) mod uuid {
     }
 }
 
-pub(crate) mod optional_uuid {
-    use protocol::Uuid;
-    use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
-
-    pub(crate) fn serialize<S: Serializer>(id: &Option<Uuid>, serializer: S) -> Result<S::Ok, S::Error> {
-        id.map(|id| id.to_string()).serialize(serializer)
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Uuid>, D::Error> {
-        Option::<String>::deserialize(deserializer)?.map(|text| text.parse().map_err(D::Error::custom)).transpose()
-    }
-}
-
 pub(crate) mod uuids {
     use protocol::Uuid;
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
