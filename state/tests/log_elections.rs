@@ -351,6 +351,20 @@ fn a_lagging_replica_is_not_elected_because_it_has_reported_a_loss_of_its_own() 
 }
 
 #[test]
+fn an_older_copy_of_one_in_sync_replica_waits_for_the_disk_of_the_other() {
+    let mut cluster = Cluster::stopped();
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    cluster.restart_with(1, |new| new.lost_records = true);
+    start_empty(&mut cluster, 2);
+    cluster.restart(3);
+    [(1, 15), (2, 0), (3, 10)].into_iter().for_each(|(id, end)| cluster.report(id, records(end)));
+    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost));
+    cluster.restart_with(2, |new| new.lost_records = true);
+    cluster.report(2, records(20));
+    assert_eq!(cluster.partition().leader, 2);
+}
+
+#[test]
 fn a_lagging_replica_may_lead_once_an_in_sync_disk_shows_that_it_is_complete() {
     let mut cluster = Cluster::new(&[3, 1, 2], "2");
     cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));

@@ -28,7 +28,7 @@ pub enum LeaderlessReason {
     BestLogDamaged(i32),
     /// A replica lost its data, and no other replica has any.
     AllDataLost,
-    /// The logs of the replicas that were in sync are missing. The others are out of sync, or on an outdated directory.
+    /// The logs of the replicas that were in sync are missing or incomplete, and a missing one may return.
     InSyncReplicasLost,
 }
 

@@ -128,15 +128,18 @@ impl LogElection {
         }
     }
 
-    /// Whether an in-sync replica has lost its whole log, and no replica that was in sync has any records left.
+    /// Whether only a missing log may have all committed records: the others lagged, or are known to have lost some.
     pub(super) fn lacks_in_sync_logs(&self) -> bool {
-        let has_records = |entry: &ReplicaLoss| {
+        let has_returned = |entry: &ReplicaLoss| {
             entry.in_sync_copy.is_some_and(|copy| copy.is_in_use)
                 && self.report_of(entry.broker_id).is_some_and(|report| report.log.end > 0)
         };
-        self.losses.iter().any(|entry| entry.in_sync_copy.is_some() && entry.loss == Loss::Everything)
-            && self.candidates.is_empty()
-            && !self.losses.iter().any(has_records)
+        let mut missing = self
+            .losses
+            .iter()
+            .filter(|entry| entry.in_sync_copy.is_some() && entry.loss == Loss::Everything)
+            .peekable();
+        self.candidates.is_empty() && missing.peek().is_some() && !missing.any(has_returned)
     }
 
     /// Drops the entries of all replicas for which `keep` is false.
