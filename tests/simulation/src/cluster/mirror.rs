@@ -17,7 +17,7 @@ use super::node::Node;
 use super::operator::insist_with;
 use super::plan::PLAIN;
 use super::recovery::{
-    HEALING_TIMEOUT, NO_RECORDS_LEFT, UNCLEAN_ELECTION, persist, require, restart_nodes_that_had_no_space,
+    HEALING_TIMEOUT, UNCLEAN_ELECTION, persist, require, restart_nodes_that_had_no_space, waits_for_lost_disk,
 };
 use super::world::{World, ensure};
 
@@ -121,8 +121,7 @@ pub(super) async fn heal_and_check(world: &World) {
     persist(world, "mirroring", async || {
         restart_nodes_that_had_no_space(&world.mirror.nodes()).await;
         let cluster = connect_if_healthy(world).await;
-        let is_refused = |node: &Rc<Node>| node.process().output().contains(NO_RECORDS_LEFT);
-        if cluster.is_err() && world.mirror.nodes().iter().any(is_refused) {
+        if cluster.is_err() && waits_for_lost_disk(&world.mirror.nodes()) {
             let _ = command(world, UNCLEAN_ELECTION).await;
         }
         let cluster = cluster?;

@@ -19,8 +19,8 @@ use super::{drill, mirror, producer_state};
 pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 /// Why the controller elects no lagging replica, even if that happens to have all records.
 const IN_SYNC_REPLICAS_LOST: &str = "the in-sync replicas have lost their data";
-/// Why the controller elects no leader for an empty partition whose last in-sync replica has lost its disk, and the remedy.
-pub(super) const NO_RECORDS_LEFT: &str = "a replica lost its data, and no other replica has any records";
+/// Why the controller elects no leader for an empty partition whose last in-sync replica has lost its disk.
+const NO_RECORDS_LEFT: &str = "a replica lost its data, and no other replica has any records";
 pub(super) const UNCLEAN_ELECTION: &str = "kafka-leader-election --election-type unclean --all-topic-partitions";
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 const STARTED_ON_FULL_DISK: &str = "its replicas are unavailable; free some space and restart";
@@ -148,9 +148,15 @@ async fn resolve_refused_elections(world: &World) {
     // The other replicas may have lost records too, as after a torn write or a failed flush. The controller cannot know that
     // they have all that was committed. The checks that follow do.
     let is_victim_best = is_logged(&format!("the most complete log, on broker {}, is damaged", world.victim.get()));
-    if is_victim_best || is_logged(NO_RECORDS_LEFT) || is_logged(IN_SYNC_REPLICAS_LOST) {
+    if is_victim_best || waits_for_lost_disk(&world.nodes()) {
         let _ = world.command(UNCLEAN_ELECTION).await;
     }
+}
+
+/// Whether an election has waited for an in-sync replica's disk. Such a disk never returns here, so the operator must elect.
+pub(super) fn waits_for_lost_disk(nodes: &[Rc<Node>]) -> bool {
+    let is_logged = |text: &str| nodes.iter().any(|node| node.process().output().contains(text));
+    is_logged(NO_RECORDS_LEFT) || is_logged(IN_SYNC_REPLICAS_LOST)
 }
 
 /// Whether the node cannot open its replica of a partition whose most complete log is damaged too.
