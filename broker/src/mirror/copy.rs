@@ -156,8 +156,11 @@ impl PartitionCopy {
             self.append(&fetched.records[start..start + new.iter().map(Batch::size_bytes).sum::<usize>()])?;
         }
         let end_offset = self.position().end_offset;
-        (self.position, self.failures) =
-            (Some(Position { end_offset, fetch_offset: end_offset, is_verified: true }), 0);
+        self.position = Some(Position { end_offset, fetch_offset: end_offset, is_verified: true });
+        // An answer that ends with the batch read again, as at the end of a segment, does not show that appends work.
+        if !new.is_empty() || end_offset >= fetched.high_watermark {
+            self.failures = 0;
+        }
         let mut progress = lock(&self.led.progress);
         (progress.source_start, progress.source_epoch) =
             (fetched.log_start, Some(self.leader.epoch).filter(|epoch| *epoch >= 0));

@@ -4,6 +4,7 @@ mod promotion;
 mod source_changes;
 
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use client::mirror::MirrorStatus;
 use client::{Cluster, TopicPartition};
@@ -140,6 +141,22 @@ async fn batches_and_transactions_are_identical_and_refuse_changes() {
     assert_eq!(read_batches(&pair.copy).await, source);
     assert!(run(&pair.copy.address, "doctor --read-only").contains("mirror m is 0 records behind"));
     assert_eq!(metric(&pair.copy, "ottla_mirror_lag_records{mirror=\"m\"}"), 0.0);
+}
+
+#[test]
+fn a_full_copy_backs_off_even_if_it_ends_with_a_segment_of_the_source() {
+    const RECORD_BYTES: usize = 700_000;
+    let (mut pair, line) = (Pair::start(&["log.segment.bytes=1048576"], &[]), "x".repeat(RECORD_BYTES) + "\n");
+    pair.produce(&line);
+    pair.create();
+    pair.copy = pair.copy.restart_with(&["ottla.log.reserve.bytes=900000000000000"]);
+    pair.await_copy();
+    let sent_bytes = || metric(&pair.source, "kafka_server_brokertopicmetrics_bytesout_total{topic=\"t\"}") as usize;
+    let (started, before_bytes) = (Instant::now(), sent_bytes());
+    pair.produce(&line);
+    // Each retry reads the last copied record again, and then the next one.
+    wait_until("six retries", || sent_bytes() - before_bytes >= 13 * RECORD_BYTES);
+    assert!(started.elapsed() >= Duration::from_millis(50 + 100 + 200 + 400 + 800 + 1600), "{:?}", started.elapsed());
 }
 
 #[test]
