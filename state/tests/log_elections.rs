@@ -303,6 +303,10 @@ fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     assert_eq!(cluster.outcome(), (1, true));
 }
 
+fn waits_for(ids: &[i32]) -> Option<LeaderlessReason> {
+    Some(LeaderlessReason::InSyncReplicasLost(ids.to_vec()))
+}
+
 /// A cluster whose in-sync brokers 1 and 2 run on empty directories, beside broker 3, which had lagged.
 fn left_with_lagging_replica(version: u16) -> Cluster {
     let mut cluster = Cluster::stopped();
@@ -320,15 +324,43 @@ fn left_with_lagging_replica(version: u16) -> Cluster {
 #[test]
 fn a_lagging_replica_waits_for_the_disks_of_the_in_sync_ones_or_an_unclean_election() {
     let mut cluster = left_with_lagging_replica(4);
-    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost));
-    cluster.restart_with(2, |new| new.lost_records = true);
-    cluster.report(2, records(20));
-    assert_eq!(cluster.partition().leader, 2);
+    assert_eq!(cluster.leaderless_reason(), waits_for(&[1, 2]));
+    for id in 1..=2 {
+        cluster.restart_with(id, |new| new.lost_records = true);
+        cluster.report(id, records(20));
+    }
+    assert_eq!(cluster.partition().leader, 1);
 
     let mut cluster = left_with_lagging_replica(4);
     cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
     assert_eq!(cluster.outcome(), (3, true));
     assert_eq!(left_with_lagging_replica(3).outcome(), (3, true), "earlier releases apply the same log");
+}
+
+#[test]
+fn a_log_that_returns_after_an_empty_start_may_be_incomplete_and_waits_for_the_other() {
+    for (case, is_forced) in ["older copy", "cut tail", "files in the new directory"]
+        .into_iter()
+        .flat_map(|case| [(case, false), (case, true)])
+    {
+        let mut cluster = left_with_lagging_replica(4);
+        match case {
+            "files in the new directory" => cluster.restart_with(1, |new| new.directory_id = Uuid([1; 16])),
+            _ => cluster.restart_with(1, |new| new.lost_records = true),
+        }
+        if case == "cut tail" {
+            cluster.send_finding(1, ReplicaFinding::Loss(Loss::Partial));
+        }
+        cluster.report(1, records(15));
+        assert_eq!(cluster.leaderless_reason(), waits_for(&[2]), "{case}");
+        if is_forced {
+            cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
+        } else {
+            cluster.restart_with(2, |new| new.lost_records = true);
+            cluster.report(2, records(20));
+        }
+        assert_eq!(cluster.partition().leader, if is_forced { 1 } else { 2 }, "{case}");
+    }
 }
 
 /// Starts a broker on a new, empty directory.
@@ -346,7 +378,7 @@ fn a_lagging_replica_is_not_elected_because_it_has_reported_a_loss_of_its_own() 
         }
         cluster.restart_with(3, |new| new.lost_records = true);
         cluster.report(3, records(10));
-        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{was_unmounted}");
+        assert_eq!(cluster.leaderless_reason(), waits_for(&[1, 2]), "{was_unmounted}");
     }
 }
 
@@ -358,7 +390,7 @@ fn an_older_copy_of_one_in_sync_replica_waits_for_the_disk_of_the_other() {
     start_empty(&mut cluster, 2);
     cluster.restart(3);
     [(1, 15), (2, 0), (3, 10)].into_iter().for_each(|(id, end)| cluster.report(id, records(end)));
-    assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost));
+    assert_eq!(cluster.leaderless_reason(), waits_for(&[2]));
     cluster.restart_with(2, |new| new.lost_records = true);
     cluster.report(2, records(20));
     assert_eq!(cluster.partition().leader, 2);
@@ -377,13 +409,13 @@ fn a_lagging_replica_may_lead_once_an_in_sync_disk_shows_that_it_is_complete() {
 
 #[test]
 fn a_replica_that_was_being_fetched_again_does_not_replace_a_leader_whose_disk_is_absent() {
-    for min_isr in ["1", "2"] {
+    for (min_isr, awaited) in [("1", &[1][..]), ("2", &[1, 2])] {
         let mut cluster = Cluster::new(&[1, 2], min_isr);
         cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
         [2, 1].into_iter().for_each(|id| start_empty(&mut cluster, id));
         cluster.report(1, records(0));
         cluster.report(2, records(5));
-        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{min_isr}");
+        assert_eq!(cluster.leaderless_reason(), waits_for(awaited), "{min_isr}");
     }
 }
 
@@ -433,7 +465,7 @@ fn a_replaced_directory_that_returns_waits_for_the_one_with_the_only_complete_re
             cluster.restart_with(1, |new| new.lost_records = lost_records);
             cluster.send_finding(1, ReplicaFinding::Loss(Loss::Unflushed));
             replicas.iter().for_each(|id| cluster.report(*id, records(10)));
-            assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{replicas:?}");
+            assert_eq!(cluster.leaderless_reason(), waits_for(&[1]), "{replicas:?}");
         }
         cluster.restart_with(1, |new| (new.directory_id, new.lost_records) = (Uuid([7; 16]), true));
         cluster.report(1, log(&[(cluster.partition().unclean_epoch.unwrap(), 0)], 30, 30));
@@ -455,7 +487,7 @@ fn a_replaced_directory_that_returns_is_not_elected_after_further_empty_starts()
         start_empty(&mut cluster, 2);
         cluster.report(1, records(10));
         cluster.report(2, records(0));
-        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::InSyncReplicasLost), "{emptied}");
+        assert_eq!(cluster.leaderless_reason(), waits_for(&[emptied]), "{emptied}");
     }
 }
 

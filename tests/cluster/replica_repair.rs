@@ -111,7 +111,7 @@ async fn lagging_replica_is_not_elected_while_the_in_sync_ones_lack_their_direct
         fs::rename(partition_dir(&nodes, id), away.path().join(id.to_string())).unwrap();
     }
     nodes.restart_all();
-    nodes.up[&3].await_line(&["ERROR", "the in-sync replicas have lost their data"]);
+    nodes.up[&3].await_line(&["ERROR", "in-sync brokers [1, 2] have lost their data"]);
     for id in [2, 1] {
         nodes.stop(id);
         fs::rename(away.path().join(id.to_string()), partition_dir(&nodes, id)).unwrap();

@@ -245,7 +245,7 @@ fn log_reason(partition: &str, reason: &LeaderlessReason) {
              readable, and restart"
         }
         LeaderlessReason::AllDataLost => "restore the partition directory from a backup and restart",
-        LeaderlessReason::InSyncReplicasLost => "restart their brokers with the disks that they were last in sync on",
+        LeaderlessReason::InSyncReplicasLost(_) => "restart them with the disks that they were last in sync on",
     };
     error!(%partition, "no leader can be elected safely: {reason}; {remedy}, or accept the loss with kafka-leader-election --election-type unclean");
 }

@@ -28,8 +28,8 @@ pub enum LeaderlessReason {
     BestLogDamaged(i32),
     /// A replica lost its data, and no other replica has any.
     AllDataLost,
-    /// The logs of the replicas that were in sync are missing or incomplete, and a missing one may return.
-    InSyncReplicasLost,
+    /// No log is known to be complete, and those that were in sync on these brokers are missing, but may return.
+    InSyncReplicasLost(Vec<i32>),
 }
 
 impl fmt::Display for LeaderlessReason {
@@ -43,8 +43,8 @@ impl fmt::Display for LeaderlessReason {
             LeaderlessReason::AllDataLost => {
                 f.write_str("a replica lost its data, and no other replica has any records")
             }
-            LeaderlessReason::InSyncReplicasLost => {
-                f.write_str("the in-sync replicas have lost their data, and what remains may lack committed records")
+            LeaderlessReason::InSyncReplicasLost(ids) => {
+                write!(f, "in-sync brokers {ids:?} have lost their data, and what remains may lack committed records")
             }
         }
     }
@@ -229,7 +229,8 @@ impl Image {
         }
         let was_wiped = partition.log_election.losses.iter().any(|entry| entry.loss == Loss::Everything);
         let best = best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
-        if partition.log_election.lacks_in_sync_logs() { Err(LeaderlessReason::InSyncReplicasLost) } else { Ok(best) }
+        let awaited = partition.log_election.awaited_replicas();
+        if awaited.is_empty() { Ok(best) } else { Err(LeaderlessReason::InSyncReplicasLost(awaited)) }
     }
 
     /// Whether the election may proceed without the `down` replicas, although no reported log is known to have all

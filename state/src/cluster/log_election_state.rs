@@ -128,18 +128,18 @@ impl LogElection {
         }
     }
 
-    /// Whether only a missing log may have all committed records: the others lagged, or are known to have lost some.
-    pub(super) fn lacks_in_sync_logs(&self) -> bool {
-        let has_returned = |entry: &ReplicaLoss| {
-            entry.in_sync_copy.is_some_and(|copy| copy.is_in_use)
-                && self.report_of(entry.broker_id).is_some_and(|report| report.log.end > 0)
+    /// The missing in-sync replicas, unless a candidate makes them unnecessary. Each one counts, because a log that has
+    /// returned may be an older copy, or have lost its tail while it was away.
+    pub(super) fn awaited_replicas(&self) -> Vec<i32> {
+        let has_records = |id: i32| self.report_of(id).is_some_and(|report| report.log.end > 0);
+        let is_missing = |entry: &&ReplicaLoss| {
+            entry.loss == Loss::Everything
+                && entry.in_sync_copy.is_some_and(|copy| !(copy.is_in_use && has_records(entry.broker_id)))
         };
-        let mut missing = self
-            .losses
-            .iter()
-            .filter(|entry| entry.in_sync_copy.is_some() && entry.loss == Loss::Everything)
-            .peekable();
-        self.candidates.is_empty() && missing.peek().is_some() && !missing.any(has_returned)
+        let missing = self.losses.iter().filter(|_| self.candidates.is_empty()).filter(is_missing);
+        let mut ids: Vec<i32> = missing.map(|entry| entry.broker_id).collect();
+        ids.sort_unstable();
+        ids
     }
 
     /// Drops the entries of all replicas for which `keep` is false.

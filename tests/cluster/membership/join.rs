@@ -208,7 +208,7 @@ async fn a_replaced_node_that_returns_does_not_reuse_the_offsets_of_its_replacem
     run_ok(&nodes, "kafka-leader-election --election-type unclean --topic only --partition 0");
     produce("first\nsecond\n");
     let replacement = swap(&mut nodes, original).await;
-    until_node_logged(&mut nodes, 4, "the in-sync replicas have lost their data").await;
+    until_node_logged(&mut nodes, 4, "in-sync brokers [4] have lost their data").await;
 
     swap(&mut nodes, replacement).await;
     until_replicas(&mut nodes, "only", |_| true).await;

@@ -18,7 +18,7 @@ use super::{drill, mirror, producer_state};
 
 pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 /// Why the controller elects no lagging replica, even if that happens to have all records.
-const IN_SYNC_REPLICAS_LOST: &str = "the in-sync replicas have lost their data";
+const IN_SYNC_REPLICAS_LOST: &str = "have lost their data, and what remains may lack committed records";
 /// Why the controller elects no leader for an empty partition whose last in-sync replica has lost its disk.
 const NO_RECORDS_LEFT: &str = "a replica lost its data, and no other replica has any records";
 pub(super) const UNCLEAN_ELECTION: &str = "kafka-leader-election --election-type unclean --all-topic-partitions";
