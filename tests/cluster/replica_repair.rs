@@ -152,8 +152,8 @@ async fn a_directory_removed_under_a_running_leader_is_fetched_again() {
     assert_healed(nodes, records).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn undetectable_rollback_is_repaired_from_a_replica_that_rejoins_late() {
+/// Brokers 1 and 3 are in sync, but broker 1 has lost records unnoticed. Returns how many broker 2 has, which is down.
+async fn led_after_undetectable_rollback() -> (TestCluster, usize) {
     let (mut nodes, backups) = (start_with_partition(&[1, 2, 3]).await, tempfile::tempdir().unwrap());
     produce(&nodes, 2).await;
     nodes.stop(3);
@@ -169,8 +169,29 @@ async fn undetectable_rollback_is_repaired_from_a_replica_that_rejoins_late() {
     nodes
         .until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2 && !partitions[0].isr.contains(&2))
         .await;
+    (nodes, records)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn undetectable_rollback_is_repaired_from_a_replica_that_rejoins_late() {
+    let (mut nodes, records) = led_after_undetectable_rollback().await;
     nodes.restart_all();
     nodes.up[&2].await_line(&["not truncating", "the leader lacks records"]);
+    assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_rejoins_after_its_offsets_were_reused_keeps_a_copy_of_its_records() {
+    let (mut nodes, _) = led_after_undetectable_rollback().await;
+    let read_log = |id| segments(&nodes, id).iter().flat_map(|path| fs::read(path).unwrap()).collect::<Vec<_>>();
+    let lost = read_log(2).split_off(read_log(1).len());
+    let records = produce(&nodes, 1).await;
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["log truncated", "a copy is kept"]);
+    let entries = |dir: &Path| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    let mut copies = entries(&nodes.data_dirs()[&2]);
+    copies.retain(|path| path.to_string_lossy().ends_with("-truncated"));
+    assert!(lost.len() > RECORDS * RECORD_BYTES && fs::read(&entries(&copies[0])[0]).unwrap() == lost);
     assert_healed(nodes, records).await;
 }
 

@@ -97,6 +97,8 @@ impl Partition {
         // A follower's high watermark lags, most of all after a crash, so it does not show what was committed.
         if offset < high_watermark || follower.has_missed_unclean_election(log.last_epoch()) {
             self.save_committed_tail(offset);
+        } else if self.disputed_epoch.load(Ordering::Relaxed) >= 0 {
+            self.save_disputed_tail(offset);
         } else {
             let end = log.log_end_offset();
             info!(partition = %self, offset, end, "log truncated: uncommitted records diverged from the leader's log");

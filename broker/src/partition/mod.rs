@@ -120,7 +120,7 @@ pub(crate) struct Partition {
     hidden_tail: flushing::hidden_tail::HiddenTail,
     /// The high watermark that the leader last reported to this follower.
     leader_high_watermark: AtomicI64,
-    /// The last leader epoch in which this replica has logged that the leader lacks its records.
+    /// The last leader epoch in which this replica has found that the leader lacks its records, or -1 once their logs match.
     disputed_epoch: AtomicI32,
     /// The last offset to which this replica has logged a full truncation, which it retries on a full disk.
     logged_reset_offset: AtomicI64,

@@ -145,7 +145,11 @@ impl Partition {
             self.leader_high_watermark.store(high_watermark, Ordering::Relaxed);
         }
         let (log, size_bytes) = (self.log_range(self.log().last_epoch()), batches.len());
-        match follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch)) {
+        let step = follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch));
+        if matches!(step, FollowerStep::Append { .. }) {
+            self.disputed_epoch.store(-1, Ordering::Relaxed);
+        }
+        match step {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
             // Reject replicated records when the disk is nearly full, as for producers. The remaining space is reserved
@@ -210,6 +214,19 @@ impl Partition {
             }
             Err(error) => {
                 error!(partition = %self, offset, high_watermark, %error, "truncating {records} after an unclean leader election; no copy of them could be written")
+            }
+        }
+    }
+
+    /// Likewise for records that have lost a comparison of logs. They were uncommitted, unless the leader had lost them
+    /// unnoticed and has used their offsets again, which looks the same.
+    pub(in crate::partition) fn save_disputed_tail(&self, offset: i64) {
+        match self.log().copy_tail(offset) {
+            Ok(copy) => {
+                warn!(partition = %self, offset, copy = %copy.display(), "log truncated: the leader was elected without this replica and has other records; a copy is kept, in case the leader's disk was rolled back")
+            }
+            Err(error) => {
+                warn!(partition = %self, offset, %error, "log truncated: the leader was elected without this replica and has other records; no copy could be written")
             }
         }
     }
