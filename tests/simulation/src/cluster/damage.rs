@@ -67,6 +67,13 @@ impl Pending {
         pending
     }
 
+    /// An old copy of all directories, as they are now.
+    pub(super) fn backup(world: &World, node: &Node) -> Pending {
+        let targets: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
+        let copy = node.machine.tamper(|| targets.iter().flat_map(|target| read_all(target)).collect());
+        Pending { damage: Damage::OldCopy, targets, copy }
+    }
+
     /// Damage to files whose names end with `suffix`.
     pub(super) fn aimed_at(world: &World, node: &Node, damage: Damage, suffix: &str) -> Pending {
         // Without its metadata, a node would not start at all.
@@ -109,8 +116,7 @@ pub(super) async fn run_clone(world: &World, node: &Node) {
     if number > LAST_CLONE || !world.has_replicas() || world.plan.has_controller || node.id > world.plan.node_count {
         return;
     }
-    let dirs: Vec<_> = world.plan.log_dirs.iter().map(PathBuf::from).collect();
-    let copy: Vec<_> = node.machine.tamper(|| dirs.iter().flat_map(|dir| read_all(dir)).collect());
+    let Pending { targets: dirs, copy, .. } = Pending::backup(world, node);
     world.pause(10_000).await;
     let (host, count) = (world.plan.host(number), if world.one_in(2) { 1 } else { 3 });
     let voters: Vec<_> = (0..count).map(|n| format!("{}@{}:9093", node.id + n, world.plan.host(number + n))).collect();
@@ -298,6 +304,8 @@ fn replace(targets: &[PathBuf], copy: &[(PathBuf, Option<Vec<u8>>)]) -> io::Resu
     };
     let count = copy.iter().filter(put_back).count();
     for mount_point in targets.iter().map(|target| target.components().take(2).collect::<PathBuf>()) {
+        // One without its volume is an ordinary directory, and was removed too.
+        fs::create_dir_all(&mount_point)?;
         rustix::fs::syncfs(fs::File::open(mount_point)?)?;
     }
     Ok(format!("{count} of {} files put back", copy.len()))

@@ -223,4 +223,16 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         find: "if is_unknown && is_outside_isr {",
         replace: "if is_unknown && is_outside_isr && !MUTATED {",
     },
+    SimulatedMutant {
+        name: "absent-disks-not-awaited",
+        file: "state/src/cluster/log_election.rs",
+        find: "if awaited.is_empty() {",
+        replace: "if awaited.is_empty() || MUTATED {",
+    },
+    SimulatedMutant {
+        name: "returned-copy-ends-wait",
+        file: "state/src/cluster/log_election_state.rs",
+        find: "        ids.sort_unstable();\n",
+        replace: "        ids.sort_unstable();\n        let has_returned = |entry: &ReplicaLoss| entry.loss == Loss::Everything && entry.in_sync_copy.is_some() && !ids.contains(&entry.broker_id);\n        if !ids.is_empty() && self.losses.iter().any(has_returned) && MUTATED {\n            ids.clear();\n        }\n",
+    },
 ];
