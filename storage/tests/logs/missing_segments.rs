@@ -47,6 +47,20 @@ fn segment(base_offset: i64) -> PathBuf {
 }
 
 #[test]
+fn last_batch_that_has_moved_to_the_recovery_point_does_not_hide_a_missing_segment() {
+    let disk = populate(0);
+    [Path::new(MANIFEST), &segment(3)].into_iter().for_each(|path| disk.remove_file(path).unwrap());
+    disk.open(&segment(2), false).unwrap().write_at(&3_i64.to_be_bytes(), 0).unwrap();
+    for start in 1..=2 {
+        let opened = open(&open_dir(&disk), true);
+        assert!(
+            matches!(&opened, Err(StorageError::Corrupt { path, .. }) if *path == segment(2)),
+            "{start}: {opened:?}"
+        );
+    }
+}
+
+#[test]
 fn directory_of_a_new_replica_is_missed_after_a_power_loss_before_any_checkpoint() {
     for seed in 0..50 {
         let disk = SimDisk::default();

@@ -113,6 +113,26 @@ impl Checkpointed<'_> {
         Ok(())
     }
 
+    /// Checks that a wrong base offset in the last batch does not hide the loss of a later segment, by making the log `end`
+    /// at its recovery point. [`crate::PartitionLog`] takes that as a confirmation of the batch's offsets.
+    fn check_end(
+        &self,
+        disk: &dyn Disk,
+        segments: &[Arc<Segment>],
+        end: i64,
+        manifest: &Manifest,
+    ) -> Result<(), StorageError> {
+        let is_suspect = |active: &&Arc<Segment>| {
+            self.is_replicated && end == self.recovery_point && self.is_unlisted(active.base_offset(), manifest)
+        };
+        let Some(active) = segments.last().filter(is_suspect) else { return Ok(()) };
+        // A restore ends a log with an empty batch after a gap.
+        let gap = active.gap_before_last_batch(disk)?.filter(|(_, last)| last.record_count > 0);
+        let Some((offset, last)) = gap else { return Ok(()) };
+        let reason = format!("offset {offset} is missing, and no intact segment-manifest accounts for that");
+        Err(StorageError::Corrupt { path: active.path().to_owned(), position: last.position, reason })
+    }
+
     /// Checks that the records before the `first` segment were deleted on purpose.
     fn check_start(&self, disk: &dyn Disk, dir: &Path, first: i64, manifest: &Manifest) -> Result<(), StorageError> {
         // Kafka and all releases cut the leader epochs before they remove a segment, unless the disk is full.
@@ -221,6 +241,7 @@ pub(crate) fn open(
     let mut segments = open_closed(&loader, &checkpointed, &bases, &mut epochs)?;
     let (end, producers, reread_bytes, is_sealed) =
         open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
+    checkpointed.check_end(disk, &segments, end, manifest)?;
     // Only the manifest would show that a segment is missing which is newer than the recovery point.
     if manifest.is_empty() && checkpointed.may_lack_segment(disk, dir, end, last_snapshot, reread_bytes)? {
         before_truncation();
