@@ -420,6 +420,24 @@ fn a_replica_that_was_being_fetched_again_does_not_replace_a_leader_whose_disk_i
 }
 
 #[test]
+fn a_partition_that_was_never_written_gets_a_leader_once_all_its_in_sync_directories_are_back() {
+    for lacks_partition in [false, true] {
+        let mut cluster = Cluster::stopped();
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+        (1..=3).for_each(|id| start_empty(&mut cluster, id));
+        cluster.restart_with(1, |new| new.lost_records = true);
+        (1..=3).for_each(|id| cluster.report(id, records(0)));
+        assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::AllDataLost));
+        cluster.restart_with(2, |new| new.lost_records = true);
+        if lacks_partition {
+            cluster.send_finding(2, ReplicaFinding::Loss(Loss::Everything));
+        }
+        cluster.report(2, records(0));
+        assert_eq!(cluster.partition().leader, if lacks_partition { NO_LEADER } else { 1 });
+    }
+}
+
+#[test]
 fn a_sole_replica_leads_with_records_that_were_moved_to_its_new_directory() {
     let mut cluster = Cluster::new(&[1], "1");
     cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));

@@ -11,7 +11,7 @@ use std::fmt;
 use protocol::Uuid;
 
 use super::image::Image;
-use super::log_election_state::{InSyncCopy, LogReport, Loss, ReplicaLoss};
+use super::log_election_state::{CopyState, InSyncCopy, LogReport, Loss, ReplicaLoss};
 use super::log_summary::{LogPosition, LogSummary};
 use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
@@ -86,8 +86,9 @@ impl PartitionState {
         let loss = earlier.map_or(loss, |entry| entry.loss.max(loss));
         let in_sync_copy = directory_id
             .filter(|_| loss > Loss::Unflushed && election.candidates.contains(&broker_id))
-            .map(|directory_id| InSyncCopy { directory_id, is_in_use: true })
-            .or(earlier.and_then(|entry| entry.in_sync_copy));
+            .map(|directory_id| InSyncCopy { directory_id, state: CopyState::Absent })
+            .or(earlier.and_then(|entry| entry.in_sync_copy))
+            .map(|copy| InSyncCopy { state: copy.state.min(CopyState::Absent), ..copy });
         election.losses.push(ReplicaLoss { broker_id, loss, in_sync_copy });
         if loss > Loss::Unflushed {
             election.candidates.retain(|id| *id != broker_id);
@@ -227,7 +228,7 @@ impl Image {
         if let Some(damaged) = self.active_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
             return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
-        let was_wiped = partition.log_election.losses.iter().any(|entry| entry.loss == Loss::Everything);
+        let was_wiped = partition.log_election.may_be_wiped();
         let best = best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
         let awaited = partition.log_election.awaited_replicas();
         if awaited.is_empty() { Ok(best) } else { Err(LeaderlessReason::InSyncReplicasLost(awaited)) }

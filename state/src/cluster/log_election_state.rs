@@ -37,9 +37,19 @@ pub struct InSyncCopy {
     /// The data directory that the broker had.
     #[serde(with = "serde_adapters::uuid")]
     pub directory_id: Uuid,
-    /// Whether any records that the broker has now are taken to come from that copy, rather than from an outdated directory
-    /// or an unfinished fetch.
-    pub is_in_use: bool,
+    /// How the broker's present log relates to that copy.
+    pub state: CopyState,
+}
+
+/// How much a replica's log says about its [`InSyncCopy`], in ascending order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum CopyState {
+    /// Any records are from an outdated directory or an unfinished fetch.
+    Replaced,
+    /// Any records are taken to come from the copy. An empty log means that it is still absent.
+    Absent,
+    /// The broker is back on that directory and has reported no loss since, so even an empty log is the copy's.
+    Returned,
 }
 
 /// A summary of one replica's log, which the replica reports to the controller while the partition has no leader.
@@ -115,16 +125,21 @@ impl LogElection {
     pub(super) fn record_directory(&mut self, broker_id: i32, directory_id: Uuid, was_used: bool) {
         let entry = self.losses.iter_mut().find(|entry| entry.broker_id == broker_id);
         if let Some(copy) = entry.and_then(|entry| entry.in_sync_copy.as_mut()) {
-            copy.is_in_use = !was_used || copy.directory_id == directory_id;
+            copy.state = match was_used {
+                _ if copy.directory_id == directory_id => CopyState::Returned,
+                true => CopyState::Replaced,
+                false => CopyState::Absent,
+            };
         }
     }
 
     /// Records that there is a leader, from which empty replicas fetch, and whether it can commit records.
     pub(super) fn record_leader(&mut self, can_commit: bool) {
         for ReplicaLoss { loss, in_sync_copy, .. } in &mut self.losses {
-            let update =
-                |copy: InSyncCopy| InSyncCopy { is_in_use: copy.is_in_use && *loss != Loss::Everything, ..copy };
-            *in_sync_copy = in_sync_copy.filter(|_| !can_commit).map(update);
+            in_sync_copy.take_if(|_| can_commit);
+            if let Some(copy) = in_sync_copy.as_mut().filter(|_| *loss == Loss::Everything) {
+                copy.state = CopyState::Replaced;
+            }
         }
     }
 
@@ -133,13 +148,20 @@ impl LogElection {
     pub(super) fn awaited_replicas(&self) -> Vec<i32> {
         let has_records = |id: i32| self.report_of(id).is_some_and(|report| report.log.end > 0);
         let is_missing = |entry: &&ReplicaLoss| {
-            entry.loss == Loss::Everything
-                && entry.in_sync_copy.is_some_and(|copy| !(copy.is_in_use && has_records(entry.broker_id)))
+            let required = if has_records(entry.broker_id) { CopyState::Absent } else { CopyState::Returned };
+            entry.loss == Loss::Everything && entry.in_sync_copy.is_some_and(|copy| copy.state < required)
         };
         let missing = self.losses.iter().filter(|_| self.candidates.is_empty()).filter(is_missing);
         let mut ids: Vec<i32> = missing.map(|entry| entry.broker_id).collect();
         ids.sort_unstable();
         ids
+    }
+
+    /// Whether empty logs may be due to a loss, rather than to a partition that was never written.
+    pub(super) fn may_be_wiped(&self) -> bool {
+        let copies = self.losses.iter().filter_map(|entry| entry.in_sync_copy);
+        self.losses.iter().any(|entry| entry.loss == Loss::Everything)
+            && copies.map(|copy| copy.state).min() != Some(CopyState::Returned)
     }
 
     /// Drops the entries of all replicas for which `keep` is false.

@@ -70,7 +70,7 @@ pub use delegation_token::DelegationToken;
 pub use image::{BrokerRegistration, ConfigResource, Configs, Image, Listener, SecurityProtocol, Topic};
 pub use image_delta::{Change, changes};
 pub use log_election::LeaderlessReason;
-pub use log_election_state::{InSyncCopy, LogElection, LogReport, Loss, ReplicaLoss};
+pub use log_election_state::{CopyState, InSyncCopy, LogElection, LogReport, Loss, ReplicaLoss};
 pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
 pub use mirror_state::{
