@@ -6,8 +6,8 @@
 use protocol::Uuid;
 use state::cluster::{
     AlterPartition, BrokerIncarnation, Command, ElectionKind, EpochStart, Image, IsrChange, LeaderlessReason,
-    LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker,
-    ReplicaFinding, ReplicaReport,
+    LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, Reassignment,
+    RegisterBroker, ReplicaFinding, ReplicaReport,
 };
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
@@ -434,6 +434,25 @@ fn a_partition_that_was_never_written_gets_a_leader_once_all_its_in_sync_directo
         }
         cluster.report(2, records(0));
         assert_eq!(cluster.partition().leader, if lacks_partition { NO_LEADER } else { 1 });
+    }
+}
+
+#[test]
+fn a_reassignment_keeps_the_replica_that_it_was_adding_while_no_other_is_complete() {
+    let reassign = |replicas| Command::ReassignPartitions(vec![Reassignment { partition: PARTITION, replicas }]);
+    for (version, replicas) in [(4, None), (4, Some(vec![2, 1])), (3, None)] {
+        let mut cluster = Cluster::new(&[1, 2], "2");
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+        cluster.apply(&reassign(Some(vec![3])));
+        (1..=2).for_each(|id| start_empty(&mut cluster, id));
+        (1..=2).for_each(|id| cluster.report(id, records(0)));
+        let is_refused = cluster.image.apply(&reassign(replicas)).into_items()[0].is_err();
+        assert_eq!(is_refused, version == 4, "earlier releases apply the same log");
+        if is_refused {
+            cluster.report(3, records(40));
+            cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
+            assert_eq!(cluster.outcome(), (3, true));
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use state::cluster::{Image, PartitionBackup};
+use state::cluster::{Image, PartitionBackup, PartitionState};
 use state::replica::PartitionFollower;
 use storage::removal::permit;
 use storage::{Deletion, LogConfig, PartitionLog, StorageError};
@@ -141,13 +141,16 @@ impl Partition {
         permit(self, Deletion::Unassigned { is_assigned_here })?;
         let (log_dir, log) = (&self.dir().log_dir, self.log());
         let reconciled_epoch = log.last_epoch().max(self.in_sync_epoch.load(Ordering::Acquire));
-        if state.is_none_or(|state| reconciled_epoch >= state.lossless_since_epoch()) {
+        let is_redundant = |state: &PartitionState| {
+            reconciled_epoch >= state.lossless_since_epoch() && !state.complete_replicas().is_empty()
+        };
+        if state.is_none_or(is_redundant) {
             return log_dir.delete_log(log);
         }
         if let Some(dir) = log_dir.set_aside_log(log)? {
             warn!(
                 partition = %self, dir = %dir.display(),
-                "stray partition directory set aside: it may have records that a recovery or an unclean election gave up; \
+                "stray partition directory set aside: it may have records that the other replicas lack or gave up; \
                  remove it if you do not need them"
             );
         }

@@ -23,7 +23,7 @@ impl MetadataVersion {
     /// complete logs, a wrong epoch at one replica's high watermark does not exclude the logs that share a later epoch with it,
     /// a higher epoch alone does not outrank a candidate with a torn write, and neither a lagging replica nor a replaced data
     /// directory takes over by itself when the complete replicas' disks are absent. An automatic unclean election waits for
-    /// brokers that start together.
+    /// brokers that start together, and a reassignment drops no replica while none is complete.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

@@ -11,6 +11,7 @@ use super::command::{
 };
 use super::election::ElectionRules;
 use super::image::{Image, Topic};
+use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 use super::topics::unknown_topic_id;
 
@@ -214,12 +215,22 @@ impl Image {
             }
         }
         let complete_count = |state: &PartitionState| state.complete_replicas().len();
+        let dropped: Vec<i32> = partition.replicas.iter().copied().filter(|id| !next.replicas.contains(id)).collect();
+        if self.metadata_version >= MetadataVersion::V4 && complete_count(partition) == 0 && !dropped.is_empty() {
+            let message = format!(
+                "No replica is known to be complete, so brokers {dropped:?} may have the only copy of some records. Keep \
+                 them until the partition has a leader."
+            );
+            return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        }
         let required = complete_count(partition).min(next.min_isr(rules.min_isr));
         if complete_count(&next) < required || (next.isr.is_empty() && !partition.isr.is_empty()) {
             let message = format!(
                 "Of the remaining replicas {:?}, only {:?} would be in sync. Wait for more replicas to catch up, \
                      or keep some of {:?}.",
-                next.replicas, next.isr, partition.isr
+                next.replicas,
+                next.isr,
+                if partition.isr.is_empty() { partition.complete_replicas() } else { partition.isr.clone() }
             );
             return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
         }

@@ -365,6 +365,25 @@ async fn unsafe_deletions_are_refused_and_stop_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unassigned_replica_is_set_aside_if_no_other_is_complete() {
+    for are_others_lost in [false, true] {
+        let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+        assert_eq!(append_and_replicate(&mut brokers, 1, "committed").await, Ok(()));
+        let (replica, partition) = (brokers.partition(3), PartitionId { topic_id: brokers.topic_id, partition: 0 });
+        let mut image = brokers.image.clone();
+        image.apply(&Command::ReassignPartitions(vec![Reassignment { partition, replicas: Some(vec![1, 2]) }]));
+        for broker_id in (1..=2).filter(|_| are_others_lost) {
+            image.apply(&Command::FenceBroker(brokers.nodes[&broker_id].incarnation));
+            image.apply(&Command::UnregisterBroker(broker_id));
+        }
+        replica.delete_unassigned(&image).unwrap();
+        let mut entries = std::fs::read_dir(replica.dir().log_dir.path()).unwrap();
+        let is_kept = entries.any(|entry| entry.unwrap().file_name().to_string_lossy().ends_with("-stray"));
+        assert_eq!(is_kept, are_others_lost);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn violated_invariant_stops_the_replica() {
     for high_watermark in [0, 2] {
         let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
