@@ -41,14 +41,16 @@ pub(crate) fn selected_version() -> String {
 /// an interrupted download is retried.
 pub(crate) fn fetch(version: &str) -> Outcome<PathBuf> {
     let dir = paths::target().join("oracle").join(version);
-    let complete = dir.join(".complete");
+    let (complete, lock_path) = (dir.join(".complete"), dir.join(".lock"));
+    // Tests that start together would copy the same jars over each other.
+    let lock = fs::create_dir_all(&dir).and_then(|()| fs::File::create(&lock_path));
+    let _lock =
+        lock.and_then(|file| file.lock().map(|()| file)).map_err(|e| format!("{}: {e}", lock_path.display()))?;
     if complete.exists() {
         return Ok(dir);
     }
-    let pom_dir = paths::target().join("oracle").join(format!("pom-{version}-{}", std::process::id()));
-    for directory in [&dir, &pom_dir] {
-        fs::create_dir_all(directory).map_err(|e| format!("{}: {e}", directory.display()))?;
-    }
+    let pom_dir = paths::target().join("oracle").join(format!("pom-{version}"));
+    fs::create_dir_all(&pom_dir).map_err(|e| format!("{}: {e}", pom_dir.display()))?;
     write(&pom_dir.join("pom.xml"), &pom(version))?;
     eprintln!("oracle: resolving Apache Kafka {version} from Maven Central");
     let mut maven = Command::new("mvn");
