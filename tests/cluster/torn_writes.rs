@@ -4,6 +4,7 @@ use std::fs;
 
 use client::{Acks, Producer};
 use protocol::records::{BatchBuilder, Codec, batches};
+use test_support::backup::run;
 use test_support::supervisor::Supervisor;
 use test_support::topics::now_ms;
 
@@ -100,6 +101,9 @@ async fn leader_with_the_only_copy_of_an_implausible_tail_rejects_writes_until_i
         nodes.node(1).stop();
         fs::rename(first, nodes.root().join("kept")).unwrap();
         nodes.node(1).start();
+        until_logged(&mut nodes, 1, "have lost their data").await;
+        let election = "kafka-leader-election --election-type unclean --all-topic-partitions";
+        run(&nodes.node(1).client_address(), election);
         nodes.wait_until_healthy().await;
         assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end - 1);
     }

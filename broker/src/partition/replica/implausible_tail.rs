@@ -48,7 +48,7 @@ impl Partition {
             partition = %self, offset = tail.start_offset,
             "rejecting writes: the last batch has a wrong offset or leader epoch, so no follower can copy it; a follower \
              that has it takes over; if all followers stay at this offset, accept the loss: stop this broker, move the \
-             partition's directory away, and start it"
+             partition's directory away, start it, and run kafka-leader-election --election-type unclean"
         );
         Some(TailRepair { tail, is_salvaged: false })
     }
