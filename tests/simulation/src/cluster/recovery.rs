@@ -153,7 +153,7 @@ async fn resolve_refused_elections(world: &World) {
     }
 }
 
-/// Whether an election has waited for an in-sync replica's disk. Such a disk never returns here, so the operator must elect.
+/// Whether an election has waited for an in-sync replica's disk. One that is still absent is lost, so the operator must elect.
 pub(super) fn waits_for_lost_disk(nodes: &[Rc<Node>]) -> bool {
     let is_logged = |text: &str| nodes.iter().any(|node| node.process().output().contains(text));
     is_logged(NO_RECORDS_LEFT) || is_logged(IN_SYNC_REPLICAS_LOST)
