@@ -113,11 +113,7 @@ impl Partition {
     pub(super) fn skip_to(&self, source_start: i64, producers: &Bytes) -> Result<(), StorageError> {
         let log = self.log();
         permit(self, Deletion::Overtaken { source_start, log_end: log.log_end_offset() })?;
-        if producers.is_empty() {
-            log.reset_to(source_start)
-        } else {
-            log.reset_with_producers(source_start, producers)
-        }
+        log.reset_with_producers(source_start, (!producers.is_empty()).then_some(producers))
     }
 
     /// Empties the log and continues at the end of tiered storage.

@@ -160,7 +160,7 @@ impl PartitionLog {
         if base < self.log_end_offset() {
             // The log is empty and the batch starts below its start offset. A segment cannot contain offsets below its
             // base offset, so start a new segment at the batch's base offset.
-            self.remove_all_segments(writer, self.log_start_offset())?;
+            self.remove_all_segments(writer, self.log_start_offset(), false)?;
             return self.roll_at(writer, base, now_ms);
         }
         let active = self.segments().last().cloned();

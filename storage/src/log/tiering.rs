@@ -2,9 +2,7 @@
 
 use super::PartitionLog;
 use crate::error::StorageError;
-use crate::file_io::write_file;
 use crate::mutex::lock;
-use crate::producers::snapshot_path;
 
 /// How much of a tiered log stays on disk. `None` means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,15 +47,5 @@ impl PartitionLog {
     /// Once that replica has caught up, it recognizes the same retries as this one.
     pub fn producer_snapshot_at(&self, offset: i64) -> Vec<u8> {
         lock(&self.writer).producers.below(offset).encode(None)
-    }
-
-    /// Like [`PartitionLog::reset_to`], and then loads a [`PartitionLog::producer_snapshot_at`] of the same offset.
-    pub fn reset_with_producers(&self, offset: i64, snapshot: &[u8]) -> Result<(), StorageError> {
-        self.reset_to(offset)?;
-        let mut writer = lock(&self.writer);
-        self.check_open()?;
-        let (disk, path) = (&*self.shared.disk, snapshot_path(&self.dir, offset));
-        write_file(disk, &path, snapshot).map_err(StorageError::io("write", &path))?;
-        writer.producers.load(disk, &path).map(drop)
     }
 }

@@ -17,9 +17,12 @@ use super::transactions::UnstableTxns;
 use super::{ALL_COMMITTED, PartitionLog, WriterState};
 use crate::clock::wall_ms;
 use crate::error::StorageError;
+use crate::file_io::write_file;
 use crate::metadata_files::manifest::{self, LastSegment, Manifest};
 use crate::mutex::lock;
-use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond};
+use crate::producers::{
+    ProducerStates, load_producers, remove_snapshots_beyond, remove_snapshots_except, snapshot_path,
+};
 use crate::segment::{Segment, TruncationPlan};
 
 impl PartitionLog {
@@ -43,12 +46,12 @@ impl PartitionLog {
         let segments = self.segments();
         let (retained, removed) =
             segments.split_at(segments.partition_point(|segment| segment.base_offset() <= offset));
-        let Some(active) = retained.last() else { return self.reset_locked(&mut writer, start) };
+        let Some(active) = retained.last() else { return self.reset_locked(&mut writer, start, None) };
         let plan = active.plan_truncation(&*self.shared.disk, offset)?;
         // Log only at debug level: the caller knows why the log is truncated, and logs that at a higher level.
         debug!(partition = %self.partition, from = end, to = plan.end_offset.max(start), "truncating segments");
         if plan.end_offset < start {
-            return self.reset_locked(&mut writer, start);
+            return self.reset_locked(&mut writer, start, None);
         }
         let _flushing = lock(&self.flush_lock);
         let _suspended = self.suspend_journaling()?;
@@ -61,19 +64,32 @@ impl PartitionLog {
     /// # Errors
     /// As for [`PartitionLog::truncate_to`].
     pub fn reset_to(&self, offset: i64) -> Result<(), StorageError> {
+        self.reset_with_producers(offset, None)
+    }
+
+    /// Like [`PartitionLog::reset_to`], with the producers of a [`PartitionLog::producer_snapshot_at`] that offset.
+    pub fn reset_with_producers(&self, offset: i64, snapshot: Option<&[u8]>) -> Result<(), StorageError> {
         let _compacting = self.cleaner.abort();
         let mut writer = lock(&self.writer);
         self.check_open()?;
         writer.role.check_not_leader()?;
         debug!(partition = %self.partition, offset, "resetting the log to a new start offset");
-        self.reset_locked(&mut writer, offset)
+        self.reset_locked(&mut writer, offset, snapshot)
     }
 
     /// Empties the log and creates a segment whose name durably records the start offset.
-    fn reset_locked(&self, writer: &mut WriterState, offset: i64) -> Result<(), StorageError> {
+    fn reset_locked(&self, writer: &mut WriterState, offset: i64, snapshot: Option<&[u8]>) -> Result<(), StorageError> {
         // Creating the directory erases the checkpoints, so it must come before the start offset is saved.
         self.ensure_dir(writer)?;
-        self.remove_all_segments(writer, offset)?;
+        let (disk, path) = (&*self.shared.disk, snapshot_path(&self.dir, offset));
+        // The snapshot comes first, because a replica that has reached `offset` never asks for it again.
+        snapshot
+            .map_or(Ok(()), |snapshot| write_file(disk, &path, snapshot))
+            .map_err(StorageError::io("write", &path))?;
+        self.remove_all_segments(writer, offset, snapshot.is_some())?;
+        if snapshot.is_some() {
+            writer.producers.load(disk, &path).inspect_err(|error| self.poison_after(error))?;
+        }
         self.roll_at(writer, offset, wall_ms())?;
         let _flushing = lock(&self.flush_lock);
         self.sync_names_and_epochs()
@@ -117,7 +133,8 @@ impl PartitionLog {
         self.remove_newest_first(removed)?;
         active.truncate_files(disk)?;
         self.sync_names_and_epochs()?;
-        let mut producers = ProducerStates::new(self.shared.limits.producers_per_log);
+        // Without a snapshot, the replay cannot find the producers whose batches are only in tiered storage.
+        let mut producers = writer.producers.with_batches_below(retained[0].base_offset());
         load_producers(disk, &self.dir, retained, end, wall_ms(), &mut producers)?;
         lock(&self.unstable_txns).truncate(producers.first_open_txn_offset(), end);
         writer.producers = producers;
@@ -135,7 +152,12 @@ impl PartitionLog {
     }
 
     /// Removes all segments and durably sets the log start offset. The next append creates a segment.
-    pub(crate) fn remove_all_segments(&self, writer: &mut WriterState, start: i64) -> Result<(), StorageError> {
+    pub(crate) fn remove_all_segments(
+        &self,
+        writer: &mut WriterState,
+        start: i64,
+        keeps_start_snapshot: bool,
+    ) -> Result<(), StorageError> {
         let _flushing = lock(&self.flush_lock);
         let _suspended = self.suspend_journaling()?;
         let (disk, segments) = (&*self.shared.disk, self.segments());
@@ -158,8 +180,8 @@ impl PartitionLog {
             lock(&self.restart_points).discard_pending();
             if writer.has_dir {
                 manifest::remove(disk, &self.dir)?;
-                remove_snapshots_beyond(disk, &self.dir, -1)?;
-                // Epochs without any segment would look like a loss. Without snapshots and a recovery point, they are rebuilt.
+                remove_snapshots_except(disk, &self.dir, keeps_start_snapshot.then_some(start))?;
+                // Epochs without any segment would look like a loss. Without restart points and a recovery point, they are rebuilt.
                 self.sync_names_and_epochs()?;
                 self.remove_newest_first(&segments)?;
             }

@@ -4,8 +4,8 @@
 //! last coordinator epoch. A batch with the next sequence is new. A batch that matches one of the five is a duplicate
 //! and gets the original offset. Any other batch is out of order (`validation.rs`).
 //!
-//! The state is a function of the log's batches, and snapshots (`snapshot.rs`) only speed up loading. The exception is
-//! pending verifications (`verification.rs`), which exist only in memory.
+//! The state is a function of the log's batches, and snapshots (`snapshot.rs`) only speed up loading. The exceptions are
+//! batches that are no longer on this disk, and pending verifications (`verification.rs`), which exist only in memory.
 //!
 //! Of a mirrored batch's producer, only the open transaction is kept. Its ID is another cluster's, and a local producer
 //! with the same one would have its batches taken for duplicates.
@@ -22,7 +22,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use protocol::records::{Batch, is_mirrored_epoch};
 
 pub(crate) use replay::load_producers;
-pub(crate) use snapshot_files::{remove_old_snapshots, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
+pub(crate) use snapshot_files::{
+    remove_old_snapshots, remove_snapshots_beyond, remove_snapshots_except, snapshot_offsets, snapshot_path,
+};
 pub use validation::TxnMarker;
 pub(crate) use validation::{SequenceCheck, check_marker};
 pub use verification::{TransactionCheck, Verification, VerificationGuard, VerificationRequest};
@@ -337,6 +339,13 @@ impl ProducerStates {
             (earlier.batches.is_empty() == producer.batches.is_empty()).then_some((*id, earlier))
         };
         ProducerStates { producers: self.producers.iter().filter_map(truncate).collect(), ..ProducerStates::default() }
+    }
+
+    /// Like [`ProducerStates::below`], as the start of a replay from `offset`.
+    pub(crate) fn with_batches_below(&self, offset: i64) -> ProducerStates {
+        let mut earlier = ProducerStates::new(self.limit);
+        earlier.restore(self.below(offset).producers.into_iter().filter(|(_, producer)| !producer.batches.is_empty()));
+        earlier
     }
 
     /// Removes all state before a rebuild.

@@ -31,6 +31,12 @@ pub(crate) fn remove_snapshots_beyond(disk: &dyn Disk, dir: &Path, end: i64) -> 
     Ok(())
 }
 
+/// Removes all snapshots but the one at offset `kept`.
+pub(crate) fn remove_snapshots_except(disk: &dyn Disk, dir: &Path, kept: Option<i64>) -> Result<(), StorageError> {
+    let mut others = snapshot_offsets(disk, dir)?.into_iter().filter(|offset| Some(*offset) != kept);
+    others.try_for_each(|offset| remove_file(disk, &snapshot_path(dir, offset)))
+}
+
 /// Removes all but the newest snapshots. The snapshot at the active segment's start is kept too, because it is known
 /// to be durable.
 pub(crate) fn remove_old_snapshots(disk: &dyn Disk, dir: &Path, active_base: i64) -> Result<(), StorageError> {

@@ -29,6 +29,7 @@ mod recovery;
 mod restart_points;
 mod salvage;
 mod scrub;
+mod tiered_producers;
 mod torn_tail;
 mod transaction_rules;
 mod transactions;

@@ -38,7 +38,7 @@ const GATES: [Gate; 4] = [
         ],
         allowed: &[
             "broker/src/partition/deletion.rs",
-            "storage/src/log/tiering.rs",
+            "storage/src/log/truncation.rs",
             // Only extends a log, with the operator's consent to its loss.
             "storage/src/log_dir/data_loss.rs",
         ],

@@ -30,7 +30,9 @@ use crate::file_io::remove_file;
 use crate::metadata_files::leader_epochs::{self, LeaderEpochs};
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::{copied_gaps, deletion_marker};
-use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};
+use crate::producers::{
+    ProducerStates, load_producers, remove_snapshots_beyond, remove_snapshots_except, snapshot_offsets, snapshot_path,
+};
 use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset};
 use committed_epoch::CommittedEpochCheck;
 use epoch_outliers::EpochOutliers;
@@ -207,7 +209,7 @@ pub(crate) fn open(
     let (Some(first), Some(active)) = (bases.first().copied(), bases.last()) else {
         // An intact manifest would have failed the check above.
         checkpointed.check_empty(dir, stored_epochs.as_ref(), has_manifest || has_epochs && stored_epochs.is_none())?;
-        return Ok(RecoveredLog { epochs: clear_epochs(disk, dir, stored_epochs)?, ..empty_log(true) });
+        return open_empty(disk, dir, stored_epochs, empty_log(true));
     };
     checkpointed.check_start(disk, dir, first, manifest)?;
     if config.compact && !checkpointed.is_replicated && bases.len() > 2 && checkpointed.is_unlisted(first, manifest) {
@@ -247,7 +249,7 @@ pub(crate) fn open(
         before_truncation();
     }
     if end < start {
-        let reset = RecoveredLog { epochs: clear_epochs(disk, dir, Some(epochs))?, ..empty_log(true) };
+        let reset = open_empty(disk, dir, Some(epochs), empty_log(true))?;
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
     // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
@@ -331,12 +333,20 @@ fn producers_after_clean_shutdown(
     Ok((producers, false))
 }
 
-/// Clears the leader epochs of an empty log. Stale entries would apply to future records, which may have older epochs.
-fn clear_epochs(disk: &dyn Disk, dir: &Path, stored: Option<LeaderEpochs>) -> Result<LeaderEpochs, StorageError> {
-    let mut epochs = stored.unwrap_or_default();
-    epochs.truncate_from_end(i64::MIN);
-    epochs.save(disk, dir)?;
-    Ok(epochs)
+/// Clears the leader epochs and producer snapshots of an empty log, which would otherwise apply to future records. The
+/// snapshot at its start is loaded, because it is the only account of the earlier batches in tiered storage.
+fn open_empty(
+    disk: &dyn Disk,
+    dir: &Path,
+    stored_epochs: Option<LeaderEpochs>,
+    mut log: RecoveredLog,
+) -> Result<RecoveredLog, StorageError> {
+    log.epochs = stored_epochs.unwrap_or_default();
+    log.epochs.truncate_from_end(i64::MIN);
+    log.epochs.save(disk, dir)?;
+    remove_snapshots_except(disk, dir, Some(log.log_start_offset))?;
+    log.producers.load(disk, &snapshot_path(dir, log.log_start_offset))?;
+    Ok(log)
 }
 
 /// Opens all segments but the last, rebuilding their indexes unless they can be trusted.
@@ -402,9 +412,6 @@ fn reset_to_start_offset(
     manifest::remove(disk, dir)?;
     for segment in segments {
         segment.rename_for_deletion(disk)?;
-    }
-    for offset in snapshot_offsets(disk, dir)? {
-        remove_file(disk, &snapshot_path(dir, offset))?;
     }
     reset.segments = vec![Arc::new(Segment::create(disk, dir, start, now_ms)?)];
     disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
