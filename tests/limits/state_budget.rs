@@ -273,6 +273,20 @@ fn schemas_are_limited_by_bytes() {
 }
 
 #[test]
+fn schema_that_would_leave_no_memory_for_the_kernel_is_refused() {
+    let broker = LimitedBroker::start(&["ottla.memory.limit=40MiB"]);
+    let register = |count: usize| {
+        let schema = format!(r#"{{"allOf":[{}{{}}]}}"#, "{},".repeat(count));
+        let body = serde_json::json!({ "schemaType": "JSON", "schema": schema }).to_string();
+        send(&broker.process.registry_address(), "POST", &format!("/subjects/of-{count}/versions"), &body)
+    };
+    // The estimate for this size is 33 MiB, which fits beside an idle broker only if nothing is kept in reserve.
+    let refusal = register(290_000);
+    assert!(refusal.status == 422 && refusal.body.contains("too little free memory"), "{}", refusal.body);
+    assert_eq!(register(30_000).status, 200);
+}
+
+#[test]
 fn schemas_that_are_produced_directly_count_against_the_same_budget() {
     let broker = LimitedBroker::start(&[]);
     let address = broker.process.registry_address();

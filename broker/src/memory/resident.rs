@@ -55,10 +55,11 @@ impl ResidentMemory {
     }
 
     /// Whether `bytes` more fit into the memory limit now. If necessary, first makes the allocator return its unused
-    /// pages to the kernel.
+    /// pages to the kernel. An eighth is left for concurrent requests, and for the kernel's memory and the program's
+    /// pages, which a cgroup counts too.
     pub(super) fn has_capacity(&self, bytes: usize) -> bool {
         let Some(purge) = PURGE.get() else { return true };
-        let fits = || anonymous_bytes().unwrap_or(0) + bytes <= self.limit_bytes;
+        let fits = || anonymous_bytes().unwrap_or(0) + bytes <= self.limit_bytes / 8 * 7;
         fits() || {
             purge();
             fits()
