@@ -162,14 +162,35 @@ fn slowest(all: &[CheckResult]) -> Vec<(String, Duration)> {
     found
 }
 
-/// Returns the end of each failed test's output, or the end of the log if there is none.
+/// Returns the end of each failed test's output, or an excerpt of the log if there is none.
 fn excerpt(result: &CheckResult, log: &Path) -> String {
-    let tail = |text: &str| {
-        let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
-    };
     let failures = result.tests.iter().filter(|test| test.has_failed).take(FAILURES_SHOWN);
     let tails: Vec<_> =
-        failures.map(|test| format!("-- {} {}\n{}", test.binary, test.name, tail(&test.output))).collect();
-    if tails.is_empty() { tail(&String::from_utf8_lossy(&fs::read(log).unwrap_or_default())) } else { tails.join("\n") }
+        failures.map(|test| format!("-- {} {}\n{}", test.binary, test.name, failures_and_tail(&test.output))).collect();
+    if tails.is_empty() {
+        failures_and_tail(&String::from_utf8_lossy(&fs::read(log).unwrap_or_default()))
+    } else {
+        tails.join("\n")
+    }
+}
+
+/// Returns the last lines of `output`, after the failures that a client suite reported earlier, each with its details.
+fn failures_and_tail(output: &str) -> String {
+    let lines: Vec<&str> = output.lines().collect();
+    let (earlier, tail) = lines.split_at(lines.len().saturating_sub(TAIL_LINES));
+    let reports = earlier.chunk_by(|_, next| !next.starts_with("FAIL ") && !next.starts_with("ok "));
+    let failures = reports.filter(|report| report[0].starts_with("FAIL ")).take(FAILURES_SHOWN);
+    failures.flat_map(|report| report.iter().take(TAIL_LINES)).chain(tail).copied().collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn early_failure_of_a_long_suite_is_shown() {
+        let tail = vec!["ok   later"; TAIL_LINES].join("\n");
+        let output = format!("ok   first\nFAIL second\nthe reason\nok   third\n{tail}");
+        assert_eq!(failures_and_tail(&output), format!("FAIL second\nthe reason\n{tail}"));
+    }
 }
