@@ -9,6 +9,8 @@ export async function connect({ check, waitForText, BROKER }) {
     await page.getByRole("link", { name: "Dapr" }).click();
     await waitForText(page, `value: "${BROKER}"`);
     await page.getByRole("link", { name: "Python" }).click();
+    // The previous tab has the same form, and stays until this one has loaded.
+    await waitForText(page, 'producer.produce("orders"');
     await page.getByLabel("Topic").fill("clicks");
     await page.getByRole("button", { name: "Update example" }).click();
     await waitForText(page, 'producer.produce("clicks"');
