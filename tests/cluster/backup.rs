@@ -239,6 +239,34 @@ async fn a_replaced_node_starts_at_the_tiered_end() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_without_its_producer_snapshots_recognizes_the_retry_of_an_evicted_batch() {
+    let store = FakeS3::start(1);
+    let mut nodes = start(&[&format!("ottla.bucket={}", store.url("backup"))]);
+    let tiered = TIERED.replace("-c ", "--config ");
+    run(&nodes.bootstrap, &format!("kafka-topics --create --topic t --replica-assignment 2:3:1 {tiered}"));
+    let mut batch = BatchBuilder::new(0).producer(77, 0, 0);
+    batch.append(now_ms(), None, Some(b"idempotent"), &[]);
+    let (batch, mut producer) = (batch.build().freeze(), Producer::new(&nodes.client().await, Acks::All, Codec::None));
+    producer.send_batch("t", 0, batch.clone()).await.unwrap();
+    for _ in 0..10 {
+        producer.send("t", 0, &[current_record_of_size(300_000)]).await.unwrap();
+    }
+    await_tiered_reads(&nodes.bootstrap, "t");
+    let dir = nodes.data_dirs()[&3].join("t-0");
+    wait_until("node 3 has evicted the batch", || !dir.join("00000000000000000000.log").exists());
+    nodes.stop(3);
+    let files = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+    let snapshots = files.filter(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
+    snapshots.for_each(|path| std::fs::remove_file(path).unwrap());
+    nodes.restart_all();
+    nodes.until_in_sync(1, "t").await;
+    nodes.stop(2);
+    nodes.until_partitions(3, "t", |seen| seen[0].leader == 3).await;
+    let retried = Producer::new(&nodes.client().await, Acks::All, Codec::None).send_batch("t", 0, batch).await.unwrap();
+    assert_eq!(retried.base_offset, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_is_restored_onto_three_which_restore_a_topic() {
     let store = FakeS3::start(1);
     let bucket = format!("ottla.bucket={}", store.url("backup"));

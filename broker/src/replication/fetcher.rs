@@ -27,7 +27,7 @@ use super::leader_check::LeaderCheck;
 use super::leader_offsets::fetch_log_ranges;
 use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
-use super::tiered_start::{TierCheckWait, fetch_tiered_end};
+use super::tiered_start::{TierCheckWait, fetch_tiered_end, restore_tiered_producers};
 use crate::clock::sleep_until_some;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
@@ -197,6 +197,7 @@ impl ReplicaFetcher {
             let is_urgent = session.id != 0 && !self.to_send.is_empty() && in_flight.len() < IN_FLIGHT_MAX;
             if in_flight.is_empty() || is_urgent {
                 number += 1;
+                self.restore_lost_producers(&connection).await?;
                 let request = self.build_request(&mut session, number).await;
                 let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
                 in_flight.push_back((number, Box::pin(connection.send_pipelined(&request, version, max_wait).await?)));
@@ -223,6 +224,19 @@ impl ReplicaFetcher {
                 () = sleep_until_some(retry_due) => self.end_backoffs(),
             }
         }
+    }
+
+    /// Comes before a fetch, with which a replica may join the ISR and then lead.
+    async fn restore_lost_producers(&self, connection: &Connection) -> Result<(), ClientError> {
+        for FollowedPartition { partition, .. } in self.to_send.iter().filter_map(|key| self.followed.get(key)) {
+            if partition.log().lacks_tiered_producers()
+                && partition.tier().is_some()
+                && let Some(position) = partition.next_fetch(self.source, self.incarnation())
+            {
+                restore_tiered_producers(connection, Arc::clone(partition), position).await?;
+            }
+        }
+        Ok(())
     }
 
     fn end_backoffs(&mut self) {

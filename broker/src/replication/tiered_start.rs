@@ -1,14 +1,16 @@
-//! Starts a follower's log at the end of tiered storage, after the leader returned OFFSET_MOVED_TO_TIERED_STORAGE.
+//! Starts a follower's log at the end of tiered storage, after the leader returned OFFSET_MOVED_TO_TIERED_STORAGE,
+//! and gets the producers there again if their snapshot is lost.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ClientError, Connection};
-use protocol::messages::tiered_end::TieredEndRequest;
+use protocol::messages::tiered_end::{TieredEndRequest, TieredEndResponse};
 use state::replica::LeaderResponse;
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
+use crate::disk_pool::{self, WriterClass};
 use crate::partition::{FetchPosition, FetchedPartition, Partition};
 use crate::remote::RemoteCounter;
 
@@ -45,9 +47,7 @@ pub(super) async fn fetch_tiered_end(
     partition: Arc<Partition>,
     position: FetchPosition,
 ) -> Result<FetchedPartition, ClientError> {
-    let (topic_id, index) = partition.key();
-    let request = TieredEndRequest { topic_id, partition: index, leader_epoch: position.fetch.leader_epoch };
-    let end = connection.send_version(&request, 0).await?;
+    let ((topic_id, _), end) = (partition.key(), request_tiered_end(connection, &partition, position).await?);
     if let Some(remote) = cluster.partitions().remote() {
         remote.stats.add(Some(topic_id), RemoteCounter::ReplicaStarts, 1);
         remote.stats.add(Some(topic_id), RemoteCounter::ReplicaStartErrors, end.error_code.is_error().into());
@@ -55,4 +55,33 @@ pub(super) async fn fetch_tiered_end(
     let log_start = if end.error_code.is_none() { end.offset } else { 0 };
     let response = LeaderResponse::OutOfRange { log_start, log_end: i64::MAX };
     Ok(FetchedPartition::new(partition, position, response, end.producer_snapshot))
+}
+
+/// Asks the leader for the producers of the batches that this replica has evicted. If it rejects the request, the log still
+/// lacks them before its next fetch.
+///
+/// # Errors
+/// Fails if the leader does not respond.
+pub(super) async fn restore_tiered_producers(
+    connection: &Connection,
+    partition: Arc<Partition>,
+    position: FetchPosition,
+) -> Result<(), ClientError> {
+    let end = request_tiered_end(connection, &partition, position).await?;
+    if end.error_code.is_none() {
+        let restore = move || partition.log().restore_tiered_producers(&end.producer_snapshot);
+        // This fails only when the runtime shuts down.
+        let _ = disk_pool::run(WriterClass::Followers, restore).await;
+    }
+    Ok(())
+}
+
+async fn request_tiered_end(
+    connection: &Connection,
+    partition: &Partition,
+    position: FetchPosition,
+) -> Result<TieredEndResponse, ClientError> {
+    let (topic_id, partition) = partition.key();
+    let request = TieredEndRequest { topic_id, partition, leader_epoch: position.fetch.leader_epoch };
+    connection.send_version(&request, 0).await
 }

@@ -150,6 +150,8 @@ pub struct PartitionLog {
     /// Serializes flushes, so that the flushed offset never covers data that another flush is still writing.
     flush_lock: Mutex<()>,
     tail: Arc<CachedTail>,
+    /// See [`PartitionLog::lacks_tiered_producers`].
+    lacks_tiered_producers: AtomicBool,
     poisoned: AtomicBool,
     /// Whether it was poisoned only for lack of space, so that opening it again recovers it.
     ran_out_of_space: AtomicBool,
@@ -213,6 +215,7 @@ impl PartitionLog {
             epochs: Mutex::new(recovered.epochs),
             unsynced_names: UnsyncedNames::default(),
             unstable_txns: Mutex::new(UnstableTxns::new(recovered.producers.first_open_txn_offset())),
+            lacks_tiered_producers: (recovered.log_start_offset > 0 && !recovered.producers.is_from_snapshot).into(),
             writer: Mutex::new(WriterState {
                 producers: recovered.producers,
                 role: WriterRole::Unassigned,

@@ -1,8 +1,11 @@
 //! Support for logs that are copied to remote storage: their sizes, and starting a replica at the end of the copy.
 
+use std::sync::atomic::Ordering;
+
 use super::PartitionLog;
 use crate::error::StorageError;
 use crate::mutex::lock;
+use crate::producers::ProducerStates;
 
 /// How much of a tiered log stays on disk. `None` means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,5 +50,21 @@ impl PartitionLog {
     /// Once that replica has caught up, it recognizes the same retries as this one.
     pub fn producer_snapshot_at(&self, offset: i64) -> Vec<u8> {
         lock(&self.writer).producers.below(offset).encode(None)
+    }
+
+    /// Whether the log was opened without an intact producer snapshot, so that it may not recognize the retry of a batch
+    /// before its first segment.
+    pub fn lacks_tiered_producers(&self) -> bool {
+        self.lacks_tiered_producers.load(Ordering::Acquire)
+    }
+
+    /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`].
+    pub fn restore_tiered_producers(&self, snapshot: &[u8]) {
+        let mut known = ProducerStates::new(self.shared.limits.producers_per_log);
+        known.decode(snapshot);
+        let mut writer = lock(&self.writer);
+        let first = self.segments().first().map_or(self.log_start_offset(), |segment| segment.base_offset());
+        writer.producers.add_batches_below(first, &known);
+        self.lacks_tiered_producers.store(false, Ordering::Release);
     }
 }

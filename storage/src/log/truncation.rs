@@ -133,9 +133,11 @@ impl PartitionLog {
         self.remove_newest_first(removed)?;
         active.truncate_files(disk)?;
         self.sync_names_and_epochs()?;
-        // Without a snapshot, the replay cannot find the producers whose batches are only in tiered storage.
-        let mut producers = writer.producers.with_batches_below(retained[0].base_offset());
+        let mut producers = ProducerStates::new(self.shared.limits.producers_per_log);
         load_producers(disk, &self.dir, retained, end, wall_ms(), &mut producers)?;
+        if !producers.is_from_snapshot {
+            producers.add_batches_below(retained[0].base_offset(), &writer.producers);
+        }
         lock(&self.unstable_txns).truncate(producers.first_open_txn_offset(), end);
         writer.producers = producers;
         self.flushed_offset.store(end, Ordering::Release);

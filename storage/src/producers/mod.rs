@@ -10,6 +10,7 @@
 //! Of a mirrored batch's producer, only the open transaction is kept. Its ID is another cluster's, and a local producer
 //! with the same one would have its batches taken for duplicates.
 
+mod earlier_batches;
 mod replay;
 mod snapshot;
 mod snapshot_files;
@@ -114,6 +115,8 @@ pub(crate) struct ProducerStates {
     verifications: Verifications,
     limit: usize,
     count_contribution: CountContribution,
+    /// Whether the state began with a snapshot, and so covers the batches before the log's first segment.
+    pub(crate) is_from_snapshot: bool,
 }
 
 /// A transaction that a commit or abort marker has ended. Despite its type, `txn` describes a committed transaction
@@ -330,29 +333,12 @@ impl ProducerStates {
         self.producers.contains_key(&producer_id)
     }
 
-    /// Returns the state without the batches at or after `offset`, below which no transaction may be open. A producer
-    /// whose retained batches are all later is left out, because applying those batches restores it.
-    pub(crate) fn below(&self, offset: i64) -> ProducerStates {
-        let truncate = |(id, producer): (&i64, &ProducerEntry)| {
-            let mut earlier = ProducerEntry { txn_first_offset: None, ..producer.clone() };
-            earlier.batches.retain(|batch| batch.last_offset < offset);
-            (earlier.batches.is_empty() == producer.batches.is_empty()).then_some((*id, earlier))
-        };
-        ProducerStates { producers: self.producers.iter().filter_map(truncate).collect(), ..ProducerStates::default() }
-    }
-
-    /// Like [`ProducerStates::below`], as the start of a replay from `offset`.
-    pub(crate) fn with_batches_below(&self, offset: i64) -> ProducerStates {
-        let mut earlier = ProducerStates::new(self.limit);
-        earlier.restore(self.below(offset).producers.into_iter().filter(|(_, producer)| !producer.batches.is_empty()));
-        earlier
-    }
-
     /// Removes all state before a rebuild.
     pub(crate) fn clear(&mut self) {
         self.producers.clear();
         self.open_txns.clear();
         self.verifications.clear();
+        self.is_from_snapshot = false;
         self.count_contribution.set(0);
     }
 

@@ -84,7 +84,12 @@ impl ProducerStates {
     fn load_snapshot(&mut self, disk: &dyn Disk, path: &Path) -> Result<Option<Option<RestartPoint>>, StorageError> {
         self.clear();
         let Some(file) = read_file(disk, path).map_err(StorageError::io("read", path))? else { return Ok(None) };
-        let Some((mut entries, point)) = parse(&file) else { return Ok(None) };
+        Ok(self.decode(&file))
+    }
+
+    /// Adds the producers of a snapshot file to an empty state, and returns its restart point. `None` if it is corrupt.
+    pub(crate) fn decode(&mut self, file: &[u8]) -> Option<Option<RestartPoint>> {
+        let (mut entries, point) = parse(file)?;
         // Keep all producers with an open transaction, then the most recently seen up to the limit.
         entries.sort_by_key(|(_, producer)| Reverse((producer.txn_first_offset.is_some(), producer.last_seen_ms)));
         let limit = self.limit;
@@ -92,7 +97,8 @@ impl ProducerStates {
             *rank < limit || producer.txn_first_offset.is_some()
         };
         self.restore(entries.into_iter().enumerate().filter(is_retained).map(|(_, entry)| entry));
-        Ok(Some(point))
+        self.is_from_snapshot = true;
+        Some(point)
     }
 }
 

@@ -84,3 +84,23 @@ fn producers_outlast_a_truncation_below_all_snapshots() {
     disk.restart(&mut Rng::with_seed(0));
     assert_recognizes_retry(&open(&disk).1, "after a restart");
 }
+
+#[test]
+fn producers_of_a_lost_snapshot_are_taken_from_the_leader() {
+    let disk = SimDisk::default();
+    let (dir, log) = open(&disk);
+    log.reset_with_producers(TIERED_END, Some(&leader_snapshot())).unwrap();
+    log.become_leader(0).unwrap();
+    append(&log, idempotent_batch(7, 0, TIERED_END as i32, 1)).unwrap();
+    log.flush().unwrap();
+    drop((dir, log));
+    disk.end_process();
+    assert!(!open(&disk).1.lacks_tiered_producers());
+    disk.end_process();
+    disk.remove_file(Path::new(&format!("/data/{}/{TIERED_END:020}.snapshot", partition(0)))).unwrap();
+    let (_dir, log) = open(&disk);
+    assert!(log.lacks_tiered_producers());
+    log.restore_tiered_producers(&leader_snapshot());
+    assert_eq!((log.lacks_tiered_producers(), log.producers()[0].last_sequence), (false, TIERED_END as i32));
+    assert_recognizes_retry(&log, "with a later batch of the same producer");
+}
