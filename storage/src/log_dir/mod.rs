@@ -221,7 +221,7 @@ impl LogDir {
         &self.shared.journal
     }
 
-    /// Whether any log data was flushed since the last call to [`LogDir::checkpoint`].
+    /// Whether any log data was flushed or recovered since the last successful [`LogDir::checkpoint`].
     pub fn needs_checkpoint(&self) -> bool {
         self.shared.uncheckpointed_bytes.load(Ordering::Acquire) > 0
     }
@@ -329,6 +329,9 @@ impl LogDir {
                 let _ = self.shared.inventory.flush(disk, &self.shared.checkpoints);
             }
         }
+        if recovered.log_end_offset > recovery_point {
+            self.request_checkpoint();
+        }
         let is_new_replica = is_replicated && recovered.log_end_offset == 0;
         let log = PartitionLog::new(Arc::clone(&self.shared), partition.clone(), topic_id, dir, config, recovered);
         if is_new_replica {
@@ -378,8 +381,16 @@ impl LogDir {
             log_start_offset: log.log_start_offset(),
             high_watermark: log.high_watermark(),
         });
-        self.shared.checkpoints.update(&*self.shared.disk, offsets)?;
-        self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
+        let disk = &*self.shared.disk;
+        let updated = self.shared.checkpoints.update(disk, offsets);
+        let is_overdue = updated.is_err() && self.shared.checkpoints.has_unsaved_recovery_points();
+        lock(&self.truncations).set_checkpoint_overdue(disk, &self.path, is_overdue);
+        let saved = updated.and_then(|()| self.shared.inventory.save(disk, &self.shared.checkpoints));
+        saved.inspect_err(|_| self.request_checkpoint())
+    }
+
+    fn request_checkpoint(&self) {
+        self.shared.uncheckpointed_bytes.fetch_max(1, Ordering::AcqRel);
     }
 
     /// Returns a helper for closing many logs. The first `fsynced_logs_max` modified logs fsync their own files. The

@@ -1,7 +1,8 @@
 //! Remembers which logs recovery may have shortened, until the cluster knows.
 //!
 //! A torn write cannot always be told from damage to acknowledged records, so such a replica must not be trusted in an
-//! election. A marker file outlives a crash before the report, and then stands for all logs of the directory.
+//! election. A marker file outlives a crash before the report, and then stands for all logs of the directory. The marker
+//! also exists while the recovery points cannot be saved, because after a crash nothing would show that a log was cut.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +12,7 @@ use tracing::debug;
 use super::LogDir;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{create_file, read_file, remove_file};
+use crate::file_io::{create_file, read_file, remove_file, remove_if_exists};
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 
@@ -22,13 +23,14 @@ const MARKER_FILE: &str = ".unreported-truncation";
 pub(super) struct Truncations {
     affects_all: bool,
     logs: BTreeSet<TopicPartition>,
+    is_checkpoint_overdue: bool,
 }
 
 impl Truncations {
     pub(super) fn open(disk: &dyn Disk, dir: &Path) -> Result<Truncations, StorageError> {
         let marker = dir.join(MARKER_FILE);
         let affects_all = read_file(disk, &marker).map_err(StorageError::io("read", &marker))?.is_some();
-        Ok(Truncations { affects_all, logs: BTreeSet::new() })
+        Ok(Truncations { affects_all, ..Truncations::default() })
     }
 
     /// Records that the log of `partition`, or any log, is about to lose its end.
@@ -40,6 +42,19 @@ impl Truncations {
         }
         self.affects_all |= partition.is_none();
         self.logs.extend(partition.cloned());
+    }
+
+    /// Notes whether the last attempt to save the recovery points failed. An empty file fits on most full disks.
+    pub(super) fn set_checkpoint_overdue(&mut self, disk: &dyn Disk, dir: &Path, is_overdue: bool) {
+        let marker = dir.join(MARKER_FILE);
+        let updated = match (std::mem::replace(&mut self.is_checkpoint_overdue, is_overdue), is_overdue) {
+            (_, true) => create_file(disk, &marker).map(drop),
+            (true, false) if self.is_empty() => remove_if_exists(disk, &marker),
+            _ => Ok(()),
+        };
+        if let Err(error) = updated {
+            debug!(%error, "cannot update {MARKER_FILE}");
+        }
     }
 
     fn is_empty(&self) -> bool {
@@ -57,7 +72,10 @@ impl LogDir {
 
     /// Call this once the cluster knows of all logs for which [`LogDir::was_truncated`] is true.
     pub fn forget_truncations(&self) -> Result<(), StorageError> {
-        if std::mem::take(&mut *lock(&self.truncations)).is_empty() {
+        let mut truncations = lock(&self.truncations);
+        let had_none = truncations.is_empty();
+        (truncations.affects_all, truncations.logs) = (false, BTreeSet::new());
+        if had_none || truncations.is_checkpoint_overdue {
             return Ok(());
         }
         remove_file(&*self.shared.disk, &self.path.join(MARKER_FILE))

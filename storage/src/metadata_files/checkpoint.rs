@@ -137,6 +137,10 @@ impl Checkpoints {
         recovery_points.had_checksum && recovery_points.get(partition) > 0
     }
 
+    pub(crate) fn has_unsaved_recovery_points(&self) -> bool {
+        lock(&self.tables).recovery_points.unsaved
+    }
+
     /// Durably removes the checksum of the recovery points in `dir`, which an earlier release may have left in place.
     pub(crate) fn discard_checksum(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
         let file = OffsetFile::open(disk, dir.join(RECOVERY_POINTS_FILE))?;

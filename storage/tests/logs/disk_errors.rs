@@ -408,6 +408,27 @@ fn incarnations_are_recorded_on_a_full_disk() {
 }
 
 #[test]
+fn logs_are_not_trusted_after_a_crash_while_their_recovery_points_cannot_be_saved() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    for is_freed in [true, false] {
+        let (dir, log) = open_first_partition(&disk, path.path(), config());
+        append(&log, plain_batch(1, 0, b"v")).unwrap();
+        log.flush().unwrap();
+        disk.inject(Fault { times: u64::MAX, ..one_time_fault(Operation::Write, ".tmp", ErrorKind::StorageFull) });
+        dir.checkpoint([&log].into_iter()).unwrap_err();
+        assert!(dir.needs_checkpoint() && !dir.was_truncated(&partition(0)));
+        dir.forget_truncations().unwrap();
+        disk.clear_faults();
+        if is_freed {
+            dir.checkpoint([&log].into_iter()).unwrap();
+        }
+        drop((dir, log));
+        let (dir, _log) = open_first_partition(&disk, path.path(), config());
+        assert_eq!((dir.was_truncated(&partition(0)), dir.needs_checkpoint()), (!is_freed, !is_freed));
+    }
+}
+
+#[test]
 fn recovered_data_is_flushed_before_the_log_opens() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), config());

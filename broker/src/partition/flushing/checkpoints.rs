@@ -22,7 +22,7 @@ const IDLE_LOG_MS: u64 = 30_000;
 
 /// Writes checkpoints and checks the files of the open logs in `dir`, until `stop` changes.
 pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, dir: Arc<LocalDir>, mut stop: watch::Receiver<bool>) {
-    let mut last_check = Instant::now();
+    let (mut last_check, mut has_failed) = (Instant::now(), false);
     loop {
         tokio::select! {
             () = dir.checkpoint_due.notified() => {}
@@ -50,7 +50,10 @@ pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, dir: Arc<Local
         };
         let written = tokio::task::spawn_blocking(work).await;
         // Ignore a join error: it means that the task panicked, which the panic hook has already logged.
-        if let Ok(Err(error)) = written
+        let Ok(written) = written else { continue };
+        let is_repeated = std::mem::replace(&mut has_failed, written.is_err());
+        if let Err(error) = written
+            && !is_repeated
             && dir.is_online()
         {
             error!(
