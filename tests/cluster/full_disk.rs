@@ -7,10 +7,11 @@ use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
+use test_support::topics::current_record_of_size;
 use tokio::time::{Instant, timeout};
 
 use crate::broker_failover::{PARTITIONS, TOPIC};
-use crate::test_cluster::{TestCluster, create_topic};
+use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
 
 const SMALL_DISK_NODE: i32 = 2;
 const DISK_BYTES: usize = 48 << 20;
@@ -55,6 +56,27 @@ async fn broker_with_full_disk_transfers_leadership() {
             partitions.iter().all(|partition| ![SMALL_DISK_NODE, -1].contains(&partition.leader))
         })
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_whose_disk_another_program_has_filled_transfers_leadership() {
+    let nodes = TestCluster::prepared_with(3, broker_command).start_all(3, &["min.insync.replicas=2"]);
+    let cluster = nodes.client().await;
+    create_assigned_topic(&cluster, TOPIC, &[&[SMALL_DISK_NODE, 1, 3]]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    producer.send(TOPIC, 0, &[current_record_of_size(1)]).await.unwrap();
+    let dir =
+        format!("/proc/{}/root{}", nodes.up[&SMALL_DISK_NODE].pid(), nodes.data_dirs()[&SMALL_DISK_NODE].display());
+    // What remains is within the reserve, and enough for the metadata.
+    let free = rustix::fs::statvfs(&dir).map(|stat| stat.f_bavail * stat.f_frsize).unwrap();
+    std::fs::write(format!("{dir}/filler"), vec![1; free as usize - (2 << 20)]).unwrap();
+    let started = Instant::now();
+    while !nodes.up[&SMALL_DISK_NODE].log().contains("moved partition leadership") {
+        assert!(started.elapsed() < DEADLINE, "small records never made the leader check its free space");
+        let _ = producer.send(TOPIC, 0, &[current_record_of_size(1)]).await;
+    }
+    nodes.until_leader_replaced(SMALL_DISK_NODE, TOPIC).await;
 }
 
 /// `replica.lag.time.max.ms` exceeds the test's timeout, so the test fails if a write waits for the follower whose disk

@@ -28,6 +28,7 @@ pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::
             () = sleep(pause) => pause = interval,
             _ = stop.changed() => return,
         }
+        cluster.partitions().dirs().iter().for_each(|dir| dir.space.expire_credit());
         let full_dirs = cluster.partitions().dirs().iter().filter(|dir| dir.space.is_rejecting_writes());
         let full_dirs: Vec<usize> = full_dirs.map(|dir| dir.position).collect();
         if full_dirs.is_empty() {

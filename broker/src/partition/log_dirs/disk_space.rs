@@ -49,6 +49,11 @@ impl DiskSpace {
         }
     }
 
+    /// Makes the next append check the free space, which another program may have taken.
+    pub(crate) fn expire_credit(&self) {
+        self.credit_bytes.store(0, Ordering::Release);
+    }
+
     /// Whether space is so low that deleted files must be removed immediately. Queries the file system.
     pub(crate) fn is_scarce(&self) -> bool {
         let reserve_bytes = u64::try_from(self.reserve_bytes).unwrap_or(0);
