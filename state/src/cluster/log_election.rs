@@ -155,7 +155,10 @@ impl Image {
         let reports = partition.consistent_reports(readable, self.metadata_version);
         let rank = |report: &&&LogReport| {
             let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
-            (partition.end_without_uncommitted(&report.log), report.log.end_position(), Reverse(preference))
+            // A replica may have lost more than records, such as the producers of tiered batches.
+            let is_intact = self.metadata_version >= MetadataVersion::V4
+                && partition.log_election.loss_of(report.broker_id).is_none();
+            (partition.end_without_uncommitted(&report.log), report.log.end_position(), is_intact, Reverse(preference))
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
         // Without a trusted replica, the candidates that have lost at most their unflushed records take its place.

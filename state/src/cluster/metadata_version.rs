@@ -19,11 +19,12 @@ impl MetadataVersion {
     pub const V2: MetadataVersion = MetadataVersion(2);
     /// Adds the commands and fields with which nodes join and leave a running cluster, and those of the backup.
     pub const V3: MetadataVersion = MetadataVersion(3);
-    /// Adds mirrors, and records which restore points have expired. In an election, the log start offset decides between equally
-    /// complete logs, a wrong epoch at one replica's high watermark does not exclude the logs that share a later epoch with it,
-    /// a higher epoch alone does not outrank a candidate with a torn write, and neither a lagging replica nor a replaced data
-    /// directory takes over by itself when the complete replicas' disks are absent. An automatic unclean election waits for
-    /// brokers that start together, and a reassignment drops no replica while none is complete.
+    /// Adds mirrors, and records which restore points have expired. In an election, the log start offset and known losses
+    /// decide between equally complete logs, a wrong epoch at one replica's high watermark does not exclude the logs that
+    /// share a later epoch with it, a higher epoch alone does not outrank a candidate with a torn write, and neither a
+    /// lagging replica nor a replaced data directory takes over by itself when the complete replicas' disks are absent. An
+    /// automatic unclean election waits for brokers that start together, and a reassignment drops no replica while none is
+    /// complete.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

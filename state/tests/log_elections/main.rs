@@ -280,6 +280,18 @@ fn higher_epoch_alone_does_not_beat_in_sync_replicas_with_torn_writes() {
 }
 
 #[test]
+fn replica_with_a_known_loss_loses_a_tie() {
+    for (version, leader) in [(3, 1), (4, 2)] {
+        let mut cluster = Cluster::stopped();
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion(version)));
+        (1..=3).for_each(|id| cluster.restart(id));
+        cluster.send_finding(1, ReplicaFinding::Loss(Loss::Unflushed));
+        (1..=3).for_each(|id| cluster.report(id, records(100)));
+        assert_eq!(cluster.outcome().0, leader, "version {version}");
+    }
+}
+
+#[test]
 fn a_shorter_log_does_not_replace_a_damaged_one() {
     for (intact_end, leader) in [(60, NO_LEADER), (100, 3)] {
         let mut cluster = Cluster::stopped();
