@@ -243,7 +243,7 @@ async fn a_replica_without_its_producer_snapshots_recognizes_the_retry_of_an_evi
     let store = FakeS3::start(1);
     let mut nodes = start(&[&format!("ottla.bucket={}", store.url("backup"))]);
     let tiered = TIERED.replace("-c ", "--config ");
-    run(&nodes.bootstrap, &format!("kafka-topics --create --topic t --replica-assignment 2:3:1 {tiered}"));
+    run(&nodes.bootstrap, &format!("kafka-topics --create --topic t --replica-assignment 3:2:1 {tiered}"));
     let mut batch = BatchBuilder::new(0).producer(77, 0, 0);
     batch.append(now_ms(), None, Some(b"idempotent"), &[]);
     let (batch, mut producer) = (batch.build().freeze(), Producer::new(&nodes.client().await, Acks::All, Codec::None));
@@ -255,15 +255,29 @@ async fn a_replica_without_its_producer_snapshots_recognizes_the_retry_of_an_evi
     let dir = nodes.data_dirs()[&3].join("t-0");
     wait_until("node 3 has evicted the batch", || !dir.join("00000000000000000000.log").exists());
     nodes.stop(3);
-    let files = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
-    let snapshots = files.filter(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
-    snapshots.for_each(|path| std::fs::remove_file(path).unwrap());
+    let remove_snapshots = || {
+        let files = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+        let snapshots = files.filter(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
+        snapshots.for_each(|path| std::fs::remove_file(path).unwrap());
+    };
+    remove_snapshots();
     nodes.restart_all();
     nodes.until_in_sync(1, "t").await;
     nodes.stop(2);
     nodes.until_partitions(3, "t", |seen| seen[0].leader == 3).await;
-    let retried = Producer::new(&nodes.client().await, Acks::All, Codec::None).send_batch("t", 0, batch).await.unwrap();
-    assert_eq!(retried.base_offset, 0);
+    let retry = async |cluster: Cluster| {
+        Producer::new(&cluster, Acks::All, Codec::None).send_batch("t", 0, batch.clone()).await.unwrap().base_offset
+    };
+    assert_eq!(retry(nodes.client().await).await, 0);
+
+    // Without a running leader to ask, it must leave the election to another replica.
+    nodes.kill(1);
+    nodes.kill(3);
+    remove_snapshots();
+    nodes.restart_all();
+    nodes.up[&3].await_line(&["WARN", "the producer snapshot is missing or damaged"]);
+    nodes.until_in_sync(1, "t").await;
+    assert_eq!(retry(nodes.client().await).await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -69,7 +69,7 @@ pub(super) async fn restore_tiered_producers(
 ) -> Result<(), ClientError> {
     let end = request_tiered_end(connection, &partition, position).await?;
     if end.error_code.is_none() {
-        let restore = move || partition.log().restore_tiered_producers(&end.producer_snapshot);
+        let restore = move || partition.log().restore_tiered_producers(end.offset, &end.producer_snapshot);
         // This fails only when the runtime shuts down.
         let _ = disk_pool::run(WriterClass::Followers, restore).await;
     }

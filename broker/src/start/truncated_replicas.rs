@@ -1,9 +1,10 @@
-//! Finishes crash recovery by telling the controller which replicas it may have shortened.
+//! Finishes crash recovery by telling the controller which replicas it may have shortened, and which would not
+//! recognize the retry of a tiered batch.
 
 use std::sync::Arc;
 
 use state::cluster::{Loss, MetadataVersion};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::BrokerError;
 use super::registration::{replicated_partitions, report_loss};
@@ -17,7 +18,12 @@ pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
         image.topics().flat_map(|topic| replicated_partitions(topic, cluster.node_id())).collect();
     truncated.retain(|local| {
         let dir = partitions.dir_of((local.topic_id, local.partition.index));
-        dir.is_some_and(|dir| dir.log_dir.was_truncated(&local.partition))
+        let open = partitions.get_open(local.topic_id, local.partition.index);
+        let lacks_producers = open.is_some_and(|open| open.tier().is_some() && open.log().lacks_tiered_producers());
+        if lacks_producers {
+            warn!(partition = %local.partition, "the producer snapshot is missing or damaged; getting it from another replica; check the disk");
+        }
+        lacks_producers || dir.is_some_and(|dir| dir.log_dir.was_truncated(&local.partition))
     });
     // While a member runs a release without this version, that release's election rules apply.
     if !truncated.is_empty()

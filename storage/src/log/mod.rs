@@ -192,6 +192,8 @@ impl PartitionLog {
         recovered.segments.iter().for_each(|segment| segment.mark_synced());
         let ends = recovered.segments.iter().skip(1).map(|next| next.base_offset()).chain([recovered.log_end_offset]);
         recovered.segments.iter().zip(ends).for_each(|(segment, end)| segment.set_end_offset(end));
+        let first_offset = recovered.segments.first().map_or(recovered.log_start_offset, |first| first.base_offset());
+        let lacks_tiered_producers = first_offset > 0 && !recovered.producers.is_from_snapshot;
         let log = PartitionLog {
             journaled_offset: AtomicI64::new(0),
             // If the log existed before, the journal may still have entries from the last time that it was open.
@@ -215,7 +217,7 @@ impl PartitionLog {
             epochs: Mutex::new(recovered.epochs),
             unsynced_names: UnsyncedNames::default(),
             unstable_txns: Mutex::new(UnstableTxns::new(recovered.producers.first_open_txn_offset())),
-            lacks_tiered_producers: (recovered.log_start_offset > 0 && !recovered.producers.is_from_snapshot).into(),
+            lacks_tiered_producers: lacks_tiered_producers.into(),
             writer: Mutex::new(WriterState {
                 producers: recovered.producers,
                 role: WriterRole::Unassigned,

@@ -39,7 +39,7 @@ impl PartitionLog {
             let taken = active.and_then(|active| active.restart_point(self.log_end_offset()));
             let mut restart_points = lock(&self.restart_points);
             if let Some(point) = taken {
-                let snapshot = writer.producers.encode(Some(&point));
+                let snapshot = writer.producers.encode(point.offset, Some(&point));
                 restart_points.taken_at_bytes = self.appended_bytes();
                 restart_points.min_interval_bytes = snapshot.len() as u64 * MIN_INTERVAL_SNAPSHOT_MULTIPLE;
                 restart_points.pending = Some(Box::new((point, snapshot)));
@@ -82,11 +82,10 @@ impl PartitionLog {
         let segments = self.segments();
         let Some(active) = segments.last() else { return Ok(()) };
         let (end, point) = (self.log_end_offset(), active.restart_point(self.log_end_offset()));
-        let path = snapshot_path(self.path(), end);
         if producers.len() > 0 {
-            producers.save(disk, &path, point.as_ref())?;
+            producers.save(disk, self.path(), end, point.as_ref())?;
         } else if let Some(point) = &point {
-            let snapshot = producers.encode(Some(point));
+            let (path, snapshot) = (snapshot_path(self.path(), end), producers.encode(end, Some(point)));
             write_unflushed(disk, &path, &snapshot).map_err(StorageError::io("write", &path))?;
         }
         remove_old_snapshots(disk, self.path(), active.base_offset())
@@ -96,7 +95,7 @@ impl PartitionLog {
     /// caller must make it durable.
     pub(super) fn write_final_snapshot_without_sync(&self, producers: &ProducerStates) -> Result<(), StorageError> {
         match self.segments().last().and_then(|active| active.restart_point(self.log_end_offset())) {
-            Some(point) => self.write_restart_point(&point, &producers.encode(Some(&point))),
+            Some(point) => self.write_restart_point(&point, &producers.encode(point.offset, Some(&point))),
             // Without a restart point, write durably: this snapshot replaces the snapshot at the start of an empty
             // segment, which recovery expects to be durable.
             None => self.write_final_snapshot(producers),

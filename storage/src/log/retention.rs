@@ -15,7 +15,6 @@ use crate::error::StorageError;
 use crate::metadata_files::deletion_marker;
 use crate::metadata_files::manifest::{LastSegment, Manifest};
 use crate::mutex::lock;
-use crate::producers::snapshot_path;
 use crate::segment::Segment;
 use crate::{Deletion, removal};
 
@@ -76,7 +75,7 @@ impl PartitionLog {
         save_epochs()?;
         self.update_manifest();
         deletion_marker::remove(disk, &self.dir, first)?;
-        if lacks_snapshot { writer.producers.save(disk, &snapshot_path(&self.dir, end), None) } else { Ok(()) }
+        if lacks_snapshot { writer.producers.save(disk, &self.dir, end, None) } else { Ok(()) }
     }
 
     /// Drops the state of idle producers, removes the segments that exceed the retention limits and returns their
@@ -194,7 +193,7 @@ impl PartitionLog {
 }
 
 /// Returns whether a write failed for lack of space, and passes on any other error.
-fn is_disk_full(written: Result<(), StorageError>) -> Result<bool, StorageError> {
+pub(super) fn is_disk_full(written: Result<(), StorageError>) -> Result<bool, StorageError> {
     match written {
         Err(error) if error.is_disk_full() => Ok(true),
         other => other.map(|()| false),

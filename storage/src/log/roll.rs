@@ -10,7 +10,7 @@ use crate::error::StorageError;
 use crate::file_io::remove_records;
 use crate::metadata_files::{manifest, partition_metadata};
 use crate::mutex::lock;
-use crate::producers::{remove_old_snapshots, snapshot_path};
+use crate::producers::remove_old_snapshots;
 use crate::segment::{Segment, file_name};
 
 impl PartitionLog {
@@ -45,7 +45,7 @@ impl PartitionLog {
             restart_points.discard_pending();
             // Write a producer snapshot even if there are no producers. Otherwise crash recovery would scan all earlier
             // segments for producer state.
-            writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
+            writer.producers.save(disk, &self.dir, end, None)?;
         }
         let next = self.add_segment(base, now_ms)?;
         if !segments.is_empty() {

@@ -49,7 +49,7 @@ impl PartitionLog {
     /// Encodes the producer state for a replica that starts at `offset`, which must not exceed the last stable offset.
     /// Once that replica has caught up, it recognizes the same retries as this one.
     pub fn producer_snapshot_at(&self, offset: i64) -> Vec<u8> {
-        lock(&self.writer).producers.below(offset).encode(None)
+        lock(&self.writer).producers.below(offset).encode(offset, None)
     }
 
     /// Whether the log was opened without an intact producer snapshot, so that it may not recognize the retry of a batch
@@ -58,10 +58,11 @@ impl PartitionLog {
         self.lacks_tiered_producers.load(Ordering::Acquire)
     }
 
-    /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`].
-    pub fn restore_tiered_producers(&self, snapshot: &[u8]) {
+    /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`]
+    /// `offset`.
+    pub fn restore_tiered_producers(&self, offset: i64, snapshot: &[u8]) {
         let mut known = ProducerStates::new(self.shared.limits.producers_per_log);
-        known.decode(snapshot);
+        known.decode(offset, snapshot);
         let mut writer = lock(&self.writer);
         let first = self.segments().first().map_or(self.log_start_offset(), |segment| segment.base_offset());
         writer.producers.add_batches_below(first, &known);

@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 
 use tracing::{debug, warn};
 
+use super::retention::is_disk_full;
 use super::transactions::UnstableTxns;
 use super::{ALL_COMMITTED, PartitionLog, WriterState};
 use crate::clock::wall_ms;
@@ -91,6 +92,10 @@ impl PartitionLog {
             writer.producers.load(disk, &path).inspect_err(|error| self.poison_after(error))?;
         }
         self.roll_at(writer, offset, wall_ms())?;
+        if snapshot.is_none() && offset > 0 {
+            // It only shows that no snapshot was lost, so a full disk need not fail the reset.
+            is_disk_full(writer.producers.save(disk, &self.dir, offset, None))?;
+        }
         let _flushing = lock(&self.flush_lock);
         self.sync_names_and_epochs()
     }

@@ -415,10 +415,13 @@ mod tests {
         for i in 0..7 {
             apply(&mut producers, &batch(2, i * 3, 3, i64::from(i) * 3));
         }
-        producers.save(&OsDisk, &path, None).unwrap();
+        producers.save(&OsDisk, dir.path(), 5, None).unwrap();
         let mut restored = ProducerStates::new(10);
         assert!(restored.load(&OsDisk, &path).unwrap());
         assert_eq!(restored.producers, producers.producers);
+        let misplaced = snapshot_path(dir.path(), 6);
+        std::fs::copy(&path, &misplaced).unwrap();
+        assert!(!ProducerStates::new(10).load(&OsDisk, &misplaced).unwrap(), "it was taken at another offset");
 
         let mut damaged = std::fs::read(&path).unwrap();
         damaged[12] ^= 1;
@@ -502,7 +505,7 @@ mod tests {
         let mut producers = ProducerStates::new(10);
         apply(&mut producers, &transactional(0, 0, 4));
         apply(&mut producers, &marker(1, true, 5));
-        producers.save(&OsDisk, &path, None).unwrap();
+        producers.save(&OsDisk, dir.path(), 9, None).unwrap();
         let file = std::fs::read(&path).unwrap();
         // Check the producer's entry in the snapshot file. Its fields are, in order: last sequence, last offset, offset
         // delta, timestamp, coordinator epoch, and first offset of the open transaction.
@@ -511,7 +514,7 @@ mod tests {
         assert_eq!(file[20..44], no_batch.concat());
         assert_eq!(file[44..56], [&3i32.to_be_bytes()[..], &(-1i64).to_be_bytes()].concat());
         apply(&mut producers, &transactional(1, 0, 6));
-        producers.save(&OsDisk, &path, None).unwrap();
+        producers.save(&OsDisk, dir.path(), 9, None).unwrap();
         assert_eq!(std::fs::read(&path).unwrap()[48..56], 6i64.to_be_bytes());
         let mut restored = ProducerStates::new(10);
         assert!(restored.load(&OsDisk, &path).unwrap());

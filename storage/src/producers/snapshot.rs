@@ -2,18 +2,19 @@
 //!
 //! Kafka stores only each producer's last batch, so after a restart a producer with five batches in flight gets
 //! out-of-order errors for its retries. Ottla stores all five. The four earlier batches are written after Kafka's
-//! entries, where Kafka ignores them, and are covered by the same checksum. The file may end with a restart point, from
-//! which recovery can resume (`segment/restart_point.rs`).
+//! entries, where Kafka ignores them, and are covered by the same checksum. The file ends with a restart point, from
+//! which recovery can resume (`segment/restart_point.rs`), or else with its own offset. Either shows that it belongs to its
+//! name. Files of Kafka and of earlier releases may have neither.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::path::Path;
 
-use super::{BATCHES_RETAINED, BatchMetadata, ProducerEntry, ProducerStates};
+use super::{BATCHES_RETAINED, BatchMetadata, ProducerEntry, ProducerStates, snapshot_path};
 use crate::StorageError;
 use crate::disk::Disk;
 use crate::file_io::{read_file, write_file};
-use crate::segment::RestartPoint;
+use crate::segment::{RestartPoint, parse_file_offset};
 
 /// Version of the snapshot file.
 const SNAPSHOT_VERSION: i16 = 1;
@@ -24,21 +25,24 @@ const EXTENSION_MAGIC: &[u8; 4] = b"OTL1";
 /// Marks the start of the restart point in a snapshot file. An earlier restart point format, which did not cover the
 /// transaction index, used a different magic.
 const RESTART_MAGIC: &[u8; 4] = b"OTLT";
+/// Marks the offset of a snapshot without a restart point. Earlier releases ignore it.
+const OFFSET_MAGIC: &[u8; 4] = b"OTLO";
 
 impl ProducerStates {
-    /// Writes a snapshot in Kafka's format. The offset in the name of `path` must be the offset that this state has
-    /// reached.
+    /// Writes a snapshot in Kafka's format. `offset` is the one that this state has reached.
     pub(crate) fn save(
         &self,
         disk: &dyn Disk,
-        path: &Path,
+        dir: &Path,
+        offset: i64,
         restart: Option<&RestartPoint>,
     ) -> Result<(), StorageError> {
-        write_file(disk, path, &self.encode(restart)).map_err(StorageError::io("write", path))
+        let path = snapshot_path(dir, offset);
+        write_file(disk, &path, &self.encode(offset, restart)).map_err(StorageError::io("write", &path))
     }
 
     /// Encodes a snapshot file.
-    pub(crate) fn encode(&self, restart: Option<&RestartPoint>) -> Vec<u8> {
+    pub(crate) fn encode(&self, offset: i64, restart: Option<&RestartPoint>) -> Vec<u8> {
         let mut body = Vec::with_capacity(4 + self.producers.len() * SNAPSHOT_ENTRY_BYTES);
         let mut extension = EXTENSION_MAGIC.to_vec();
         body.extend_from_slice(&(self.producers.len() as i32).to_be_bytes());
@@ -58,6 +62,9 @@ impl ProducerStates {
         if let Some(point) = restart {
             body.extend_from_slice(RESTART_MAGIC);
             point.write(&mut body);
+        } else {
+            body.extend_from_slice(OFFSET_MAGIC);
+            body.extend_from_slice(&offset.to_be_bytes());
         }
         let mut file = Vec::with_capacity(6 + body.len());
         file.extend_from_slice(&SNAPSHOT_VERSION.to_be_bytes());
@@ -84,12 +91,14 @@ impl ProducerStates {
     fn load_snapshot(&mut self, disk: &dyn Disk, path: &Path) -> Result<Option<Option<RestartPoint>>, StorageError> {
         self.clear();
         let Some(file) = read_file(disk, path).map_err(StorageError::io("read", path))? else { return Ok(None) };
-        Ok(self.decode(&file))
+        let offset = path.file_name().and_then(|name| parse_file_offset(name.to_str()?, ".snapshot"));
+        Ok(offset.and_then(|offset| self.decode(offset, &file)))
     }
 
-    /// Adds the producers of a snapshot file to an empty state, and returns its restart point. `None` if it is corrupt.
-    pub(crate) fn decode(&mut self, file: &[u8]) -> Option<Option<RestartPoint>> {
-        let (mut entries, point) = parse(file)?;
+    /// Adds the producers of a snapshot file to an empty state, and returns its restart point. `None` if it is corrupt,
+    /// or was not taken at `offset`.
+    pub(crate) fn decode(&mut self, offset: i64, file: &[u8]) -> Option<Option<RestartPoint>> {
+        let (mut entries, point) = parse(offset, file)?;
         // Keep all producers with an open transaction, then the most recently seen up to the limit.
         entries.sort_by_key(|(_, producer)| Reverse((producer.txn_first_offset.is_some(), producer.last_seen_ms)));
         let limit = self.limit;
@@ -133,7 +142,7 @@ impl BatchMetadata {
 /// The parsed contents of a snapshot file.
 type Snapshot = (Vec<(i64, ProducerEntry)>, Option<RestartPoint>);
 
-fn parse(file: &[u8]) -> Option<Snapshot> {
+fn parse(offset: i64, file: &[u8]) -> Option<Snapshot> {
     let header = file.get(..SNAPSHOT_HEADER_BYTES)?;
     let version = i16::from_be_bytes(header[..2].try_into().ok()?);
     let crc = u32::from_be_bytes(header[2..6].try_into().ok()?);
@@ -147,6 +156,11 @@ fn parse(file: &[u8]) -> Option<Snapshot> {
     if let Some(rest) = rest.strip_prefix(EXTENSION_MAGIC) {
         let rest = parse_extension(rest, &mut entries)?;
         point = rest.strip_prefix(RESTART_MAGIC).and_then(RestartPoint::read);
+        let own_offset = rest.strip_prefix(OFFSET_MAGIC).and_then(|rest| rest.first_chunk().copied());
+        let taken_at = own_offset.map(i64::from_be_bytes).or(point.as_ref().map(|point| point.offset));
+        if taken_at.is_some_and(|taken_at| taken_at != offset) {
+            return None;
+        }
     }
     Some((entries, point))
 }
