@@ -5,6 +5,7 @@
 //! Containment is a property of the current thread, so it does not pass to spawned tasks: use [`spawn`] and
 //! [`spawn_blocking`] from this module. Calls from a contained section into the data plane go through [`uncontained`].
 
+use std::any::Any;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::panic::{self, AssertUnwindSafe};
@@ -38,6 +39,10 @@ impl Panicked {
     }
 }
 
+/// How Tokio panics when a task polls a timer after the runtime has shut down. A task that was in `block_in_place` at that
+/// time runs until it next waits. The broker has stopped by then, so the panic only ends the task.
+const RUNTIME_SHUT_DOWN: &str = "A Tokio 1.x context was found, but it is being shutdown.";
+
 /// Makes every panic on any thread abort the process, except inside `contain` or `contained`. Call this first in
 /// `main`.
 pub fn abort_on_panic() {
@@ -45,11 +50,15 @@ pub fn abort_on_panic() {
     panic::set_hook(Box::new(move |info| {
         if IS_CONTAINED.get() {
             LOCATION.set(info.location().map(ToString::to_string));
-        } else {
+        } else if message(info.payload()) != Some(RUNTIME_SHUT_DOWN) {
             print(info);
             std::process::abort();
         }
     }));
+}
+
+fn message(payload: &(dyn Any + Send)) -> Option<&str> {
+    payload.downcast_ref::<String>().map(String::as_str).or_else(|| payload.downcast_ref::<&str>().copied())
 }
 
 /// Restores the thread's previous `IS_CONTAINED` value, which decides whether a panic aborts the process. It does so on
@@ -73,9 +82,7 @@ pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     };
     outcome.map_err(|payload| {
         if !payload.is::<Panicked>() {
-            let cause = payload.downcast_ref::<String>().map(String::as_str);
-            let cause = cause.or_else(|| payload.downcast_ref::<&str>().copied());
-            let location = LOCATION.take();
+            let (cause, location) = (message(&*payload), LOCATION.take());
             error!(
                 cause,
                 location, "request failed: the Schema Registry or the console panicked; please report this bug"
@@ -124,9 +131,13 @@ pub(crate) async fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T +
 mod tests {
     use std::os::unix::process::ExitStatusExt;
     use std::process::{Command, Output};
+    use std::sync::mpsc;
+    use std::task::{Context, Waker};
+    use std::time::Duration;
 
     use rustix::process::{Resource, Rlimit, Signal, setrlimit};
     use tokio::task::{block_in_place, yield_now};
+    use tokio::time::sleep;
 
     use super::*;
 
@@ -160,6 +171,23 @@ mod tests {
         }
     }
 
+    /// Shuts a runtime down under a task that blocks until then, and next sets a timer.
+    fn outlive_runtime() {
+        let (runtime, (blocked, is_blocked)) = (tokio::runtime::Runtime::new().unwrap(), mpsc::channel());
+        let (alive, shut_down) = mpsc::channel::<()>();
+        runtime.spawn(async move { (std::future::pending::<()>().await, alive) });
+        runtime.spawn(async move {
+            block_in_place(|| (blocked.send(()), shut_down.recv())).0.unwrap();
+            // The timers are shut down a moment after the other tasks.
+            for _ in 0..1000 {
+                let _ = pin!(sleep(Duration::from_secs(60))).poll(&mut Context::from_waker(Waker::noop()));
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            std::process::exit(1);
+        });
+        is_blocked.recv().unwrap();
+    }
+
     /// The panic hook is process-wide, so each scenario runs in a child process that executes only this test.
     #[test]
     fn only_contained_panics_leave_the_process_running() {
@@ -167,6 +195,9 @@ mod tests {
             setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) }).unwrap();
             crate::logging::init("info", "text");
             abort_on_panic();
+            if scenario == "shutdown" {
+                return outlive_runtime();
+            }
             return tokio::runtime::Runtime::new().unwrap().block_on(run(&scenario));
         }
         let child = |scenario: &str| -> Output {
@@ -179,6 +210,8 @@ mod tests {
         assert!(survivor.status.success(), "{log}");
         let is_report = |line: &str| ["ERROR", "injected panic", "panics.rs"].iter().all(|word| line.contains(word));
         assert!(log.lines().count() == 4 && log.lines().all(is_report), "one line per panic: {log}");
+        let stopped = child("shutdown");
+        assert!(stopped.status.success() && stopped.stderr.is_empty(), "{stopped:?}");
         for scenario in ["data plane", "other task", "after a contained panic"] {
             assert_eq!(child(scenario).status.signal(), Some(Signal::ABORT.as_raw()), "{scenario}");
         }
