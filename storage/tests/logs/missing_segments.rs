@@ -48,15 +48,38 @@ fn segment(base_offset: i64) -> PathBuf {
 
 #[test]
 fn last_batch_that_has_moved_to_the_recovery_point_does_not_hide_a_missing_segment() {
-    let disk = populate(0);
-    [Path::new(MANIFEST), &segment(3)].into_iter().for_each(|path| disk.remove_file(path).unwrap());
-    disk.open(&segment(2), false).unwrap().write_at(&3_i64.to_be_bytes(), 0).unwrap();
-    for start in 1..=2 {
+    // With the second start offset, only the damaged segment remains.
+    for (start_offset, start) in [(0, 1), (0, 2), (2, 1), (2, 2)] {
+        let disk = populate(start_offset);
+        [Path::new(MANIFEST), &segment(3)].into_iter().for_each(|path| disk.remove_file(path).unwrap());
+        disk.open(&segment(2), false).unwrap().write_at(&3_i64.to_be_bytes(), 0).unwrap();
+        (1..start).for_each(|_| drop(open(&open_dir(&disk), true)));
         let opened = open(&open_dir(&disk), true);
         assert!(
             matches!(&opened, Err(StorageError::Corrupt { path, .. }) if *path == segment(2)),
-            "{start}: {opened:?}"
+            "from {start_offset}, start {start}: {opened:?}"
         );
+    }
+}
+
+#[test]
+fn copied_gap_before_the_last_batch_of_a_log_that_never_rolled_is_no_damage() {
+    for (start_offset, is_recorded) in [(0, true), (0, false), (2, true), (2, false)] {
+        let disk = SimDisk::default();
+        let dir = open_dir(&disk);
+        let log = open(&dir, true).unwrap();
+        log.reset_to(start_offset).unwrap();
+        let mut batch = BatchBuilder::new(5);
+        batch.append(7, Some(b"key"), Some(b"value"), &[]);
+        log.append_as_follower(batch.build().freeze(), 0, 7).unwrap();
+        log.flush().unwrap();
+        dir.checkpoint([&log].into_iter()).unwrap();
+        drop((dir, log));
+        disk.restart(&mut Rng::with_seed(0));
+        if !is_recorded {
+            disk.remove_file(Path::new("/data/orders-0/copied-gaps-end")).unwrap();
+        }
+        assert_eq!(open(&open_dir(&disk), true).unwrap().log_end_offset(), 6);
     }
 }
 

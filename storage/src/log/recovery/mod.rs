@@ -120,6 +120,7 @@ impl Checkpointed<'_> {
     fn check_end(
         &self,
         disk: &dyn Disk,
+        dir: &Path,
         segments: &[Arc<Segment>],
         end: i64,
         manifest: &Manifest,
@@ -131,6 +132,12 @@ impl Checkpointed<'_> {
         // A restore ends a log with an empty batch after a gap.
         let gap = active.gap_before_last_batch(disk)?.filter(|(_, last)| last.record_count > 0);
         let Some((offset, last)) = gap else { return Ok(()) };
+        // A log gets its manifest when it rolls, and an earlier release has copied gaps without recording that.
+        let has_rolled =
+            segments.len() > 1 || snapshot_offsets(disk, dir)?.iter().any(|at| (offset + 1..end).contains(at));
+        if !has_rolled || copied_gaps::read(disk, dir)? >= last.base_offset {
+            return Ok(());
+        }
         let reason = format!("offset {offset} is missing, and no intact segment-manifest accounts for that");
         Err(StorageError::Corrupt { path: active.path().to_owned(), position: last.position, reason })
     }
@@ -243,7 +250,7 @@ pub(crate) fn open(
     let mut segments = open_closed(&loader, &checkpointed, &bases, &mut epochs)?;
     let (end, producers, reread_bytes, is_sealed) =
         open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
-    checkpointed.check_end(disk, &segments, end, manifest)?;
+    checkpointed.check_end(disk, dir, &segments, end, manifest)?;
     // Only the manifest would show that a segment is missing which is newer than the recovery point.
     if manifest.is_empty() && checkpointed.may_lack_segment(disk, dir, end, last_snapshot, reread_bytes)? {
         before_truncation();
