@@ -2,6 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
+use tracing::warn;
+
 use super::PartitionLog;
 use crate::error::StorageError;
 use crate::mutex::lock;
@@ -59,10 +61,13 @@ impl PartitionLog {
     }
 
     /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`]
-    /// `offset`.
+    /// `offset`. If the snapshot is corrupt, the log still lacks them.
     pub fn restore_tiered_producers(&self, offset: i64, snapshot: &[u8]) {
         let mut known = ProducerStates::new(self.shared.limits.producers_per_log);
-        known.decode(offset, snapshot);
+        if known.decode(offset, snapshot).is_none() {
+            warn!(partition = %self.partition, offset, "the leader sent a corrupt producer snapshot; asking again; check the network");
+            return;
+        }
         let mut writer = lock(&self.writer);
         let first = self.segments().first().map_or(self.log_start_offset(), |segment| segment.base_offset());
         writer.producers.add_batches_below(first, &known);

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::LogDir;
 use crate::disk::Disk;
@@ -35,10 +35,8 @@ impl Truncations {
 
     /// Records that the log of `partition`, or any log, is about to lose its end.
     pub(super) fn add(&mut self, disk: &dyn Disk, dir: &Path, partition: Option<&TopicPartition>) {
-        if self.is_empty()
-            && let Err(error) = create_file(disk, &dir.join(MARKER_FILE))
-        {
-            debug!(%error, "cannot create {MARKER_FILE}; only this process knows of the truncation");
+        if self.is_empty() {
+            create_marker(disk, dir);
         }
         self.affects_all |= partition.is_none();
         self.logs.extend(partition.cloned());
@@ -46,19 +44,25 @@ impl Truncations {
 
     /// Notes whether the last attempt to save the recovery points failed. An empty file fits on most full disks.
     pub(super) fn set_checkpoint_overdue(&mut self, disk: &dyn Disk, dir: &Path, is_overdue: bool) {
-        let marker = dir.join(MARKER_FILE);
-        let updated = match (std::mem::replace(&mut self.is_checkpoint_overdue, is_overdue), is_overdue) {
-            (_, true) => create_file(disk, &marker).map(drop),
-            (true, false) if self.is_empty() => remove_if_exists(disk, &marker),
-            _ => Ok(()),
-        };
-        if let Err(error) = updated {
-            debug!(%error, "cannot update {MARKER_FILE}");
+        let was_overdue = std::mem::replace(&mut self.is_checkpoint_overdue, is_overdue);
+        if is_overdue {
+            create_marker(disk, dir);
+        } else if was_overdue
+            && self.is_empty()
+            && let Err(error) = remove_if_exists(disk, &dir.join(MARKER_FILE))
+        {
+            debug!(%error, "cannot remove {MARKER_FILE}");
         }
     }
 
     fn is_empty(&self) -> bool {
         !self.affects_all && self.logs.is_empty()
+    }
+}
+
+fn create_marker(disk: &dyn Disk, dir: &Path) {
+    if let Err(error) = create_file(disk, &dir.join(MARKER_FILE)) {
+        warn!(dir = %dir.display(), %error, "cannot create {MARKER_FILE}; free space or inodes before this broker restarts");
     }
 }
 

@@ -100,6 +100,8 @@ fn producers_of_a_lost_snapshot_are_taken_from_the_leader() {
     disk.remove_file(Path::new(&format!("/data/{}/{TIERED_END:020}.snapshot", partition(0)))).unwrap();
     let (_dir, log) = open(&disk);
     assert!(log.lacks_tiered_producers());
+    log.restore_tiered_producers(TIERED_END, &leader_snapshot()[1..]);
+    assert!(log.lacks_tiered_producers(), "after a corrupt snapshot");
     log.restore_tiered_producers(TIERED_END, &leader_snapshot());
     assert_eq!((log.lacks_tiered_producers(), log.producers()[0].last_sequence), (false, TIERED_END as i32));
     assert_recognizes_retry(&log, "with a later batch of the same producer");
