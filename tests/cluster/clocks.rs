@@ -104,6 +104,29 @@ async fn node_whose_clock_is_ahead_expires_nothing_until_it_is_corrected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_node_does_not_confirm_a_clock_that_goes_wrong_later() {
+    let mut nodes = one_partition::prepare(&SETTINGS);
+    one_partition::start(&mut nodes).await;
+    // The controller remembers the clocks, so it keeps running.
+    let first = nodes.controller().await % 3 + 1;
+    let second = first % 3 + 1;
+    let create = format!("kafka-topics --create --topic kept --replica-assignment {second}");
+    run(&mut nodes, &format!("{create} --config min.insync.replicas=1")).await;
+    let end = produce(&nodes, "kept", 5, RECORD_BYTES).await;
+    let clock = ShiftedClock::build(nodes.root(), 30);
+    for id in [first, second] {
+        nodes.node(id).stop();
+        nodes.node(id).preload = Some(clock.library.clone());
+        nodes.node(id).start();
+        until_logged(&mut nodes, id, "nothing expires on this node").await;
+        if id == first {
+            nodes.node(id).kill();
+        }
+    }
+    assert_eq!(offsets(&mut nodes, "kept").await, 0..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_node_stores_while_its_clock_is_behind_does_not_expire_early() {
     let mut nodes = one_partition::prepare(&[&SETTINGS[..], &["log.message.timestamp.type=LogAppendTime"]].concat());
     one_partition::start(&mut nodes).await;

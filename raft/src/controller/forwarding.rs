@@ -8,7 +8,6 @@ use state::cluster::{Command, CommandResult};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::time::Instant;
 
-use crate::clock::wall_ms;
 use crate::error::ProposeError;
 use crate::handles::RaftHandles;
 use crate::node::Node;
@@ -247,10 +246,11 @@ impl Node {
 
     fn member_clocks_ms(&self, handles: &RaftHandles) -> Vec<(i32, Option<i64>)> {
         let (membership, clocks) = (handles.membership(), &self.connections.peer_clocks);
+        let own_ms = clocks.read_own_ms();
         // A node whose disk was replaced is briefly a member twice. The newer member comes later and wins.
         let peers = membership.nodes().map(|(_, member)| member).filter(|member| clocks.counts(&member.directory_id));
         let peers = peers.map(|member| (member.node_id, clocks.now_ms(&member.directory_id)));
-        let by_node: BTreeMap<_, _> = peers.chain([(self.me.node_id, Some(wall_ms()))]).collect();
+        let by_node: BTreeMap<_, _> = peers.chain([(self.me.node_id, Some(own_ms))]).collect();
         by_node.into_iter().collect()
     }
 }
