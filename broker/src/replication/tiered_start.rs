@@ -8,7 +8,9 @@ use client::{ClientError, Connection};
 use protocol::messages::tiered_end::{TieredEndRequest, TieredEndResponse};
 use state::replica::LeaderResponse;
 use tokio::time::Instant;
+use tracing::warn;
 
+use crate::clock::wall_ms;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
 use crate::partition::{FetchPosition, FetchedPartition, Partition};
@@ -69,7 +71,12 @@ pub(super) async fn restore_tiered_producers(
 ) -> Result<(), ClientError> {
     let end = request_tiered_end(connection, &partition, position).await?;
     if end.error_code.is_none() {
-        let restore = move || partition.log().restore_tiered_producers(end.offset, &end.producer_snapshot);
+        let restore = move || {
+            let restored = partition.log().restore_tiered_producers(end.offset, &end.producer_snapshot, wall_ms());
+            if let Err(error) = restored {
+                warn!(%partition, %error, "cannot save the producers that the leader sent; check the disk");
+            }
+        };
         // This fails only when the runtime shuts down.
         let _ = disk_pool::run(WriterClass::Followers, restore).await;
     }

@@ -61,16 +61,26 @@ impl PartitionLog {
     }
 
     /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`]
-    /// `offset`. If the snapshot is corrupt, the log still lacks them.
-    pub fn restore_tiered_producers(&self, offset: i64, snapshot: &[u8]) {
+    /// `offset`, and saves it. If the snapshot is corrupt, the log still lacks them. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// After an error, the state is only in memory until the next roll or clean shutdown.
+    pub fn restore_tiered_producers(&self, offset: i64, snapshot: &[u8], now_ms: i64) -> Result<(), StorageError> {
         let mut known = ProducerStates::new(self.shared.limits.producers_per_log);
         if known.decode(offset, snapshot).is_none() {
             warn!(partition = %self.partition, offset, "the leader sent a corrupt producer snapshot; asking again; check the network");
-            return;
+            return Ok(());
         }
         let mut writer = lock(&self.writer);
         let first = self.segments().first().map_or(self.log_start_offset(), |segment| segment.base_offset());
         writer.producers.add_batches_below(first, &known);
         self.lacks_tiered_producers.store(false, Ordering::Release);
+        self.check_open()?;
+        if self.active_segment() == (self.log_end_offset(), 0) {
+            return writer.producers.save(&*self.shared.disk, &self.dir, self.log_end_offset(), None);
+        }
+        drop(writer);
+        // A snapshot needs the batches before it to be durable, and a roll provides both.
+        self.roll_if_not_empty(now_ms)
     }
 }

@@ -100,11 +100,26 @@ fn producers_of_a_lost_snapshot_are_taken_from_the_leader() {
     disk.remove_file(Path::new(&format!("/data/{}/{TIERED_END:020}.snapshot", partition(0)))).unwrap();
     let (_dir, log) = open(&disk);
     assert!(log.lacks_tiered_producers());
-    log.restore_tiered_producers(TIERED_END, &leader_snapshot()[1..]);
+    log.restore_tiered_producers(TIERED_END, &leader_snapshot()[1..], 0).unwrap();
     assert!(log.lacks_tiered_producers(), "after a corrupt snapshot");
-    log.restore_tiered_producers(TIERED_END, &leader_snapshot());
+    log.restore_tiered_producers(TIERED_END, &leader_snapshot(), 0).unwrap();
     assert_eq!((log.lacks_tiered_producers(), log.producers()[0].last_sequence), (false, TIERED_END as i32));
     assert_recognizes_retry(&log, "with a later batch of the same producer");
+}
+
+#[test]
+fn producers_from_the_leader_survive_a_power_loss() {
+    for batches in 0..2 {
+        let disk = SimDisk::default();
+        let (dir, log) = open(&disk);
+        log.reset_to(TIERED_END).unwrap();
+        log.become_leader(0).unwrap();
+        (0..batches).for_each(|_| _ = append(&log, idempotent_batch(8, 0, 0, 1)).unwrap());
+        log.restore_tiered_producers(TIERED_END, &leader_snapshot(), 0).unwrap();
+        drop((dir, log));
+        disk.restart(&mut Rng::with_seed(0));
+        assert_recognizes_retry(&open(&disk).1, &format!("with {batches} local batches"));
+    }
 }
 
 #[test]
