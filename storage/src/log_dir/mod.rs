@@ -371,7 +371,10 @@ impl LogDir {
         self.shared.state.check()?;
         let logs: Vec<&PartitionLog> = logs.collect();
         let starts = logs.iter().filter(|log| !log.is_deleted()).map(|log| (log.partition(), log.log_start_offset()));
-        self.shared.checkpoints.update_log_starts(&*self.shared.disk, starts)
+        let (disk, checkpoints) = (&*self.shared.disk, &self.shared.checkpoints);
+        checkpoints.update_log_starts(disk, starts)?;
+        // The leader epochs are the second record of a deletion, but recovery discards them without their checksum.
+        self.shared.inventory.flush(disk, checkpoints).or_else(|error| error.is_disk_full().then_some(()).ok_or(error))
     }
 
     fn write_checkpoints(&self, logs: &[&PartitionLog]) -> Result<(), StorageError> {

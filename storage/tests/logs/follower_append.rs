@@ -353,21 +353,51 @@ fn log_start_offset_may_be_inside_a_batch() {
 /// The missing epochs confirm a deletion that only one follower reports to this replica.
 #[test]
 fn deleted_records_have_no_leader_epoch_after_a_crash_that_loses_the_log_start_offset() {
-    for is_fetched_after_deletion in [false, true] {
+    for (seed, is_fetched_after_deletion) in (0..SEEDS).flat_map(|seed| [(seed, false), (seed, true)]) {
         let disk = SimDisk::default();
         let (dir, log) = open(&disk, &config(), 0);
         log.reset_to(if is_fetched_after_deletion { 7 } else { 5 }).unwrap();
         log.append_as_follower([five_records(5), five_records(10)].concat().into(), 2, NOW_MS).unwrap();
         if !is_fetched_after_deletion {
+            log.flush().unwrap();
+            dir.checkpoint([&log].into_iter()).unwrap();
             log.advance_log_start_offset(7, NOW_MS).unwrap();
         }
         log.flush().unwrap();
+        dir.checkpoint_log_starts([&log].into_iter()).unwrap();
         drop((dir, log));
+        // Seed 0 is a crash of the process alone.
+        if seed > 0 {
+            disk.restart(&mut Rng::with_seed(seed));
+        }
         file_io::write_file(&disk, Path::new("/data/log-start-offset-checkpoint"), b"damaged").unwrap();
         let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
         let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
         let found = (log.log_start_offset(), log.epoch_for_offset(6), log.epoch_for_offset(7));
-        assert_eq!(found, (5, None, Some(2)), "{is_fetched_after_deletion}");
+        assert_eq!(found, (5, None, Some(2)), "seed {seed}, {is_fetched_after_deletion}");
+    }
+}
+
+#[test]
+fn deleted_records_get_no_leader_epoch_when_the_epochs_are_rebuilt() {
+    for seed in 0..SEEDS {
+        let disk = SimDisk::default();
+        let (dir, log) = open(&disk, &config(), 0);
+        log.append_as_follower([five_records(0), five_records(5)].concat().into(), 2, NOW_MS).unwrap();
+        log.advance_log_start_offset(7, NOW_MS).unwrap();
+        dir.checkpoint_log_starts([&log].into_iter()).unwrap();
+        // The power loss can take the checksum of this epoch.
+        log.become_leader(3).unwrap();
+        log.append_as_leader(plain_batch(1, NOW_MS, b"value"), 3, AppendOrigin::Client, NOW_MS).unwrap();
+        log.flush().unwrap();
+        drop((dir, log));
+        disk.restart(&mut Rng::with_seed(seed));
+        let epochs = format!("/data/{}/leader-epoch-checkpoint", partition(0));
+        let damaged = if seed % 2 == 0 { "/data/log-start-offset-checkpoint" } else { &epochs };
+        file_io::write_file(&disk, Path::new(damaged), b"damaged").unwrap();
+        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+        let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+        assert_eq!([6, 7, 10].map(|offset| log.epoch_for_offset(offset)), [None, Some(2), Some(3)], "seed {seed}");
     }
 }
 

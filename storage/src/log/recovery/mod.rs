@@ -74,6 +74,17 @@ impl Checkpointed<'_> {
         (LeaderEpochs::default(), Some(EpochRebuild::new(stored, confirmed_end.min(self.recovery_point), first)))
     }
 
+    /// The offset below which a replica has deleted its records, by the checkpoint or by the first epoch. A checksum from
+    /// before further epochs were added still confirms that one.
+    fn deleted_end(&self, stored: Option<&LeaderEpochs>) -> Option<i64> {
+        let is_confirmed = |epochs: &&LeaderEpochs| {
+            let checksum = self.epochs_checksum.filter(|checksum| *checksum != 0);
+            checksum.is_some_and(|sum| sum == epochs.checksum() || epochs.start_offset_after(sum).is_some())
+        };
+        let epochs_start = stored.filter(is_confirmed).and_then(LeaderEpochs::start_offset);
+        epochs_start.max(Some(self.log_start_offset)).filter(|_| self.is_replicated)
+    }
+
     /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose
     /// timestamps records expire.
     fn is_unlisted(&self, base: i64, manifest: &Manifest) -> bool {
@@ -223,12 +234,12 @@ pub(crate) fn open(
         warn_without_manifest(dir);
     }
     let committed_epoch_check = CommittedEpochCheck::new(checkpointed, stored_epochs.as_ref());
+    let deleted_end = checkpointed.deleted_end(stored_epochs.as_ref());
     let (mut epochs, epoch_rebuild) = checkpointed.confirm_epochs(stored_epochs, first);
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
     let are_epochs_confirmed =
         epoch_rebuild.is_none() && checkpointed.is_replicated && checkpointed.epochs_checksum.is_some();
-    let epochs_start = epochs.start_offset().filter(|_| are_epochs_confirmed);
     let epoch_outliers = checkpointed.is_replicated.then(EpochOutliers::default);
     let loader = SegmentLoader {
         disk,
@@ -260,7 +271,7 @@ pub(crate) fn open(
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
     // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
-    epochs.restrict_to(epochs_start.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end).save(disk, dir)?;
+    epochs.restrict_to(deleted_end.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end).save(disk, dir)?;
     if last_snapshot > Some(end) {
         remove_snapshots_beyond(disk, dir, end)?;
     }
