@@ -402,6 +402,23 @@ fn deleted_records_get_no_leader_epoch_when_the_epochs_are_rebuilt() {
 }
 
 #[test]
+fn snapshot_beyond_the_end_shows_a_rollback_of_the_segment_and_its_recovery_point() {
+    let disk = SimDisk::default();
+    let (dir, log) = open(&disk, &config(), 0);
+    log.append_as_follower(five_records(0).into(), 2, NOW_MS).unwrap();
+    log.roll_if_not_empty(NOW_MS).unwrap();
+    log.append_as_follower(five_records(5).into(), 2, NOW_MS).unwrap();
+    log.flush().unwrap();
+    let snapshot = log.producer_snapshot_at(15);
+    drop((dir, log));
+    let path = format!("/data/{}/{:020}.snapshot", partition(0), 15);
+    file_io::write_file(&disk, Path::new(&path), &snapshot).unwrap();
+    let dir = LogDir::open(Arc::new(disk), Path::new("/data"), SharedLimits::default()).unwrap();
+    let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+    assert_eq!((log.log_end_offset(), dir.was_truncated(&partition(0))), (10, true));
+}
+
+#[test]
 fn broker_incarnations_survive_power_loss() {
     let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(0));
     let (dir, log) = open(&disk, &config(), 0);

@@ -262,10 +262,10 @@ pub(crate) fn open(
     let (end, producers, reread_bytes, is_sealed) =
         open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
     checkpointed.check_end(disk, dir, &segments, end, manifest)?;
-    // Only the manifest would show that a segment is missing which is newer than the recovery point.
-    if manifest.is_empty() && checkpointed.may_lack_segment(disk, dir, end, last_snapshot, reread_bytes)? {
-        before_truncation();
-    }
+    // A snapshot follows the flush of its batches. Otherwise only the manifest would show that a segment is missing which
+    // is newer than the recovery point.
+    let in_doubt = last_snapshot.filter(|offset| *offset > end || manifest.is_empty());
+    checkpointed.may_lack_segment(disk, dir, end, in_doubt, reread_bytes)?.then(before_truncation);
     if end < start {
         let reset = open_empty(disk, dir, Some(epochs), empty_log(true))?;
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
