@@ -91,22 +91,25 @@ impl Checkpointed<'_> {
         self.expects_manifest && !manifest.reaches(base)
     }
 
-    /// Whether a further segment may have existed: the last producer snapshot is beyond `end`, or is that of a roll at `end`.
-    fn may_lack_segment(
+    /// Reports a possible loss if the last producer snapshot is beyond `end`, since it follows the flush of its batches. So does
+    /// the snapshot of a roll at `end` without a manifest, which alone would show that the next segment is missing.
+    fn check_last_snapshot(
         &self,
-        disk: &dyn Disk,
-        dir: &Path,
-        end: i64,
+        loader: &SegmentLoader<'_>,
         last_snapshot: Option<i64>,
+        end: i64,
         reread_bytes: u64,
-    ) -> Result<bool, StorageError> {
-        if !self.is_replicated || last_snapshot != Some(end) {
-            return Ok(self.is_replicated && last_snapshot > Some(end));
+    ) -> Result<(), StorageError> {
+        let is_of_roll = || -> Result<bool, StorageError> {
+            let (mut producers, path) = (ProducerStates::new(0), snapshot_path(loader.dir, end));
+            Ok(producers.load_with_restart_point(loader.disk, &path)?.is_none()
+                && producers.load(loader.disk, &path)?)
+        };
+        let may_have_rolled = last_snapshot == Some(end) && loader.manifest.is_empty() && reread_bytes > 0;
+        if self.is_replicated && (last_snapshot > Some(end) || may_have_rolled && is_of_roll()?) {
+            (self.before_truncation)();
         }
-        let (mut producers, path) = (ProducerStates::new(0), snapshot_path(dir, end));
-        Ok(reread_bytes > 0
-            && producers.load_with_restart_point(disk, &path)?.is_none()
-            && producers.load(disk, &path)?)
+        Ok(())
     }
 
     /// Checks that a log without segments had no records. `is_unclear` says that a file which would show them is damaged.
@@ -262,10 +265,7 @@ pub(crate) fn open(
     let (end, producers, reread_bytes, is_sealed) =
         open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
     checkpointed.check_end(disk, dir, &segments, end, manifest)?;
-    // A snapshot follows the flush of its batches. Otherwise only the manifest would show that a segment is missing which
-    // is newer than the recovery point.
-    let in_doubt = last_snapshot.filter(|offset| *offset > end || manifest.is_empty());
-    checkpointed.may_lack_segment(disk, dir, end, in_doubt, reread_bytes)?.then(before_truncation);
+    checkpointed.check_last_snapshot(&loader, last_snapshot, end, reread_bytes)?;
     if end < start {
         let reset = open_empty(disk, dir, Some(epochs), empty_log(true))?;
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
