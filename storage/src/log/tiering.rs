@@ -23,11 +23,7 @@ impl PartitionLog {
     pub fn roll_if_not_empty(&self, now_ms: i64) -> Result<(), StorageError> {
         let mut writer = lock(&self.writer);
         self.check_open()?;
-        let (segments, end_offset) = (self.segments(), self.log_end_offset());
-        if segments
-            .last()
-            .is_some_and(|active| active.size() > 0 && active.gap_before_moved_batch(end_offset).is_none())
-        {
+        if self.active_segment().1 > 0 && !self.has_moved_last_batch() {
             self.roll(&mut writer, now_ms)?;
         }
         Ok(())
@@ -61,7 +57,8 @@ impl PartitionLog {
     }
 
     /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`]
-    /// `offset`, and saves it. If the snapshot is corrupt, the log still lacks them. Blocks on disk I/O.
+    /// `offset`, and saves it. The log still lacks them if the snapshot is corrupt, or if its last batch has moved, which
+    /// must be repaired before anything is saved. Blocks on disk I/O.
     ///
     /// # Errors
     /// After an error, the state is only in memory until the next roll or clean shutdown.
@@ -74,6 +71,9 @@ impl PartitionLog {
         let mut writer = lock(&self.writer);
         let first = self.segments().first().map_or(self.log_start_offset(), |segment| segment.base_offset());
         writer.producers.add_batches_below(first, &known);
+        if self.has_moved_last_batch() {
+            return Ok(());
+        }
         self.lacks_tiered_producers.store(false, Ordering::Release);
         self.check_open()?;
         if self.active_segment() == (self.log_end_offset(), 0) {
@@ -82,5 +82,9 @@ impl PartitionLog {
         drop(writer);
         // A snapshot needs the batches before it to be durable, and a roll provides both.
         self.roll_if_not_empty(now_ms)
+    }
+
+    fn has_moved_last_batch(&self) -> bool {
+        self.segments().last().is_some_and(|active| active.gap_before_moved_batch(self.log_end_offset()).is_some())
     }
 }

@@ -264,6 +264,20 @@ fn a_moved_last_batch_is_still_damage_after_another_restart() {
 }
 
 #[test]
+fn a_log_with_a_moved_last_batch_keeps_asking_for_the_producers_that_it_cannot_save() {
+    let fixture = Fixture::new(10, false);
+    fixture.log.advance_log_start_offset(8, 1_000).unwrap();
+    let (last, snapshot) = (files(fixture.path.path(), ".log").pop().unwrap(), fixture.log.producer_snapshot_at(8));
+    let position = (BATCHES_PER_SEGMENT - 1) * fixture.batch_bytes;
+    let fixture = fixture.restart(|_| flip_bit(&last, position + 7, 6));
+    let fixture =
+        fixture.restart(|path| files(path, ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap()));
+    assert_eq!((fixture.log.implausible_tail(5).is_some(), fixture.log.lacks_tiered_producers()), (true, true));
+    fixture.log.restore_tiered_producers(8, &snapshot, 1_000).unwrap();
+    assert!(fixture.log.lacks_tiered_producers());
+}
+
+#[test]
 fn recovery_does_not_adopt_the_wrong_epoch_of_a_flushed_batch() {
     let Fixture { dir, log, batch_bytes, path } = Fixture::new(10, false);
     drop((log, dir));
