@@ -138,6 +138,10 @@ impl PartitionLog {
         self.remove_newest_first(removed)?;
         active.truncate_files(disk)?;
         self.sync_names_and_epochs()?;
+        if self.log_start_offset() > retained[0].base_offset() {
+            // The epochs are the second record of that deletion, and their earlier checksum no longer confirms them.
+            is_disk_full(self.shared.inventory.flush(disk, &self.shared.checkpoints))?;
+        }
         let mut producers = ProducerStates::new(self.shared.limits.producers_per_log);
         load_producers(disk, &self.dir, retained, end, wall_ms(), &mut producers)?;
         if !producers.is_from_snapshot {

@@ -379,6 +379,28 @@ fn deleted_records_have_no_leader_epoch_after_a_crash_that_loses_the_log_start_o
 }
 
 #[test]
+fn deleted_records_have_no_leader_epoch_after_a_truncation_and_a_power_loss() {
+    for seed in 0..SEEDS {
+        let disk = SimDisk::default();
+        let (dir, log) = open(&disk, &config(), 0);
+        log.append_as_follower([five_records(0), five_records(5)].concat().into(), 2, NOW_MS).unwrap();
+        log.become_leader(3).unwrap();
+        log.append_as_leader(plain_batch(1, NOW_MS, b"value"), 3, AppendOrigin::Client, NOW_MS).unwrap();
+        log.advance_log_start_offset(7, NOW_MS).unwrap();
+        log.flush().unwrap();
+        dir.checkpoint_log_starts([&log].into_iter()).unwrap();
+        log.become_follower();
+        log.truncate_to(10).unwrap();
+        drop((dir, log));
+        disk.restart(&mut Rng::with_seed(seed));
+        file_io::write_file(&disk, Path::new("/data/log-start-offset-checkpoint"), b"damaged").unwrap();
+        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+        let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
+        assert_eq!([6, 7].map(|offset| log.epoch_for_offset(offset)), [None, Some(2)], "seed {seed}");
+    }
+}
+
+#[test]
 fn deleted_records_get_no_leader_epoch_when_the_epochs_are_rebuilt() {
     for seed in 0..SEEDS {
         let disk = SimDisk::default();
