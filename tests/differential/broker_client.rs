@@ -15,8 +15,10 @@ use protocol::wire::Decoder;
 
 /// The client ID of every request, and therefore the prefix of generated member IDs.
 pub(crate) const CLIENT_ID: &str = "differential";
-/// The response timeout, which is longer than any wait time that a request specifies.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Shorter than the wait of a share fetch, so that Ottla fails if it holds one although it has records.
+pub(crate) const OTTLA_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than any wait that a request specifies. Apache Kafka's speed is not under test.
+pub(crate) const KAFKA_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The outcome of a request.
 #[derive(Debug)]
@@ -33,6 +35,7 @@ pub(crate) enum Outcome<R> {
 /// The client-side state for one broker.
 pub(crate) struct BrokerClient {
     address: SocketAddr,
+    response_timeout: Duration,
     connections: BTreeMap<u8, TcpStream>,
     correlation_id: i32,
     topic_ids: BTreeMap<String, Uuid>,
@@ -42,9 +45,10 @@ pub(crate) struct BrokerClient {
 }
 
 impl BrokerClient {
-    pub(crate) fn new(address: SocketAddr) -> BrokerClient {
+    pub(crate) fn new(address: SocketAddr, response_timeout: Duration) -> BrokerClient {
         BrokerClient {
             address,
+            response_timeout,
             connections: BTreeMap::new(),
             correlation_id: 0,
             topic_ids: BTreeMap::new(),
@@ -98,11 +102,11 @@ impl BrokerClient {
     }
 
     pub(crate) fn write(&mut self, connection: u8, frame: &[u8]) {
-        let address = self.address;
+        let (address, response_timeout) = (self.address, self.response_timeout);
         let stream = self.connections.entry(connection).or_insert_with(|| {
             let stream = TcpStream::connect(address).expect("the broker accepts connections");
             stream.set_nodelay(true).expect("TCP_NODELAY can be set");
-            stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).expect("a read timeout can be set");
+            stream.set_read_timeout(Some(response_timeout)).expect("a read timeout can be set");
             stream
         });
         if stream.write_all(frame).is_err() {

@@ -286,8 +286,8 @@ impl BrokerPair {
     /// Prints the results and returns whether the comparison passed.
     pub(crate) fn report(&self) -> bool {
         println!("{} requests compared: {:?}", self.compared, self.by_api);
-        for ((location, api, path, ..), versions) in &self.differences {
-            println!("versions of {location}: {api} {path} {versions:?}");
+        for ((location, api, path, kafka, ottla), versions) in &self.differences {
+            println!("versions of {location}: {api} {path} {versions:?}; kafka: {kafka:.60}; ottla: {ottla:.60}");
         }
         let mut stale = false;
         for (known, hits) in known_differences::all().zip(&self.known_hits) {

@@ -21,7 +21,7 @@ mod scenarios;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use broker_client::BrokerClient;
+use broker_client::{BrokerClient, KAFKA_TIMEOUT, OTTLA_TIMEOUT};
 use broker_pair::BrokerPair;
 use broker_processes::Brokers;
 use test_support::skips::{Missing, skip};
@@ -33,7 +33,8 @@ fn ottla_and_kafka_responses_match() {
         Ok(brokers) => brokers,
         Err(missing) => return skip(Missing::Program, missing),
     };
-    let mut pair = BrokerPair::new(BrokerClient::new(brokers.kafka), BrokerClient::new(brokers.ottla));
+    let kafka = BrokerClient::new(brokers.kafka, KAFKA_TIMEOUT);
+    let mut pair = BrokerPair::new(kafka, BrokerClient::new(brokers.ottla, OTTLA_TIMEOUT));
     let result = catch_unwind(AssertUnwindSafe(|| {
         scenarios::run(&mut pair);
         random::run(&mut pair);
