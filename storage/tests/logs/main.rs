@@ -12,6 +12,7 @@ mod data_loss;
 mod dir_moves;
 mod dir_set;
 mod disk_errors;
+mod diverged_copy;
 mod failed_fsync;
 mod follower_append;
 mod follower_power_loss;

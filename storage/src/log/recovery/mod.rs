@@ -12,6 +12,7 @@
 //! accounts for the offsets that it lacks. Losing that evidence costs a repair, and never records.
 
 mod committed_epoch;
+mod diverged_copy;
 mod epoch_outliers;
 mod epoch_rebuild;
 mod segment_loader;
@@ -74,14 +75,17 @@ impl Checkpointed<'_> {
         (LeaderEpochs::default(), Some(EpochRebuild::new(stored, confirmed_end.min(self.recovery_point), first)))
     }
 
-    /// The offset below which a replica has deleted its records, by the checkpoint or by the first epoch. A checksum from
-    /// before further epochs were added still confirms that one.
+    /// Whether `epochs` are those whose checksum the inventory has, apart from further ones from offset `added_from` on. `None`
+    /// if it has recorded no epochs.
+    fn has_recorded_epochs(&self, epochs: &LeaderEpochs, added_from: i64) -> Option<bool> {
+        let checksum = self.epochs_checksum.filter(|checksum| *checksum != 0)?;
+        Some(checksum == epochs.checksum() || epochs.start_offset_after(checksum) >= Some(added_from))
+    }
+
+    /// The offset below which a replica has deleted its records, by the checkpoint or by the first epoch.
     fn deleted_end(&self, stored: Option<&LeaderEpochs>) -> Option<i64> {
-        let is_confirmed = |epochs: &&LeaderEpochs| {
-            let checksum = self.epochs_checksum.filter(|checksum| *checksum != 0);
-            checksum.is_some_and(|sum| sum == epochs.checksum() || epochs.start_offset_after(sum).is_some())
-        };
-        let epochs_start = stored.filter(is_confirmed).and_then(LeaderEpochs::start_offset);
+        let confirmed = stored.filter(|epochs| self.has_recorded_epochs(epochs, 0) == Some(true));
+        let epochs_start = confirmed.and_then(LeaderEpochs::start_offset);
         epochs_start.max(Some(self.log_start_offset)).filter(|_| self.is_replicated)
     }
 
@@ -122,8 +126,8 @@ impl Checkpointed<'_> {
             return Err(StorageError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
         // The checksum of no epochs is 0. The inventory may describe an earlier log, so it only casts doubt.
-        let has_recorded_epochs = self.epochs_checksum.is_some_and(|checksum| checksum != 0);
-        if self.is_replicated && (had_epochs || has_recorded_epochs || is_unclear) {
+        let has_checksum = self.epochs_checksum.is_some_and(|checksum| checksum != 0);
+        if self.is_replicated && (had_epochs || has_checksum || is_unclear) {
             (self.before_truncation)();
         }
         Ok(())
@@ -265,13 +269,15 @@ pub(crate) fn open(
     let (end, producers, reread_bytes, is_sealed) =
         open_active(&loader, &checkpointed, *active, &mut segments, &mut epochs)?;
     checkpointed.check_end(disk, dir, &segments, end, manifest)?;
+    checkpointed.check_last_epoch(disk, &segments, &epochs, end)?;
     checkpointed.check_last_snapshot(&loader, last_snapshot, end, reread_bytes)?;
     if end < start {
         let reset = open_empty(disk, dir, Some(epochs), empty_log(true))?;
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
     // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
-    epochs.restrict_to(deleted_end.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end).save(disk, dir)?;
+    let epochs_start = deleted_end.filter(|offset| *offset < end).unwrap_or(i64::MIN);
+    checkpointed.finish_epochs(&loader, &mut epochs, epochs_start..end)?;
     if last_snapshot > Some(end) {
         remove_snapshots_beyond(disk, dir, end)?;
     }

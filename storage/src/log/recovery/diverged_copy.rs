@@ -1,0 +1,71 @@
+//! Notices that a replica's files were replaced by a copy from before a truncation.
+//!
+//! Such a copy can be as long as the log that it replaces, so no offset or size shows the loss. Its leader epochs do.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use tracing::warn;
+
+use super::Checkpointed;
+use super::segment_loader::SegmentLoader;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::metadata_files::leader_epochs::LeaderEpochs;
+use crate::segment::Segment;
+
+impl Checkpointed<'_> {
+    /// Checks that the active segment has the batches of the last epoch, and not those that they replaced. The scrubber finds
+    /// batches with a higher epoch, and a single one with a lower epoch, but accepts a run of those.
+    pub(super) fn check_last_epoch(
+        &self,
+        disk: &dyn Disk,
+        segments: &[Arc<Segment>],
+        epochs: &LeaderEpochs,
+        end: i64,
+    ) -> Result<(), StorageError> {
+        let Some(active) = segments.last().filter(|active| self.is_replicated && active.size() > 0) else {
+            return Ok(());
+        };
+        let Some(&(_, epoch_start)) = epochs.starting_in(0..=end - 1).last() else { return Ok(()) };
+        let low_batch_at = |offset: i64| -> Result<_, StorageError> {
+            let header = active.header_of(disk, offset.max(active.base_offset()))?;
+            Ok(header.filter(|header| Some(header.leader_epoch) < epochs.epoch_for_offset(header.last_offset)))
+        };
+        let Some(last) = low_batch_at(end - 1)? else { return Ok(()) };
+        match (low_batch_at(epoch_start)?, low_batch_at(last.base_offset - 1)?) {
+            (Some(first), Some(previous)) if previous.position < last.position => Err(StorageError::Corrupt {
+                path: active.path().to_owned(),
+                position: first.position.min(previous.position),
+                reason: "the segment was replaced: its last batches have an earlier leader epoch than they had"
+                    .to_owned(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Restricts the scanned `epochs` to `offsets` and saves them. Reports a possible loss if the inventory has recorded others.
+    pub(super) fn finish_epochs(
+        &self,
+        loader: &SegmentLoader<'_>,
+        epochs: &mut LeaderEpochs,
+        offsets: Range<i64>,
+    ) -> Result<(), StorageError> {
+        // A power loss can leave an outdated checksum, which the file then does not match.
+        let is_checksum_current = self.clean || !self.has_rebooted || loader.epoch_rebuild.is_none();
+        // The recorded epochs may include one without records, and never include those of deleted records.
+        let differs = |epochs: &LeaderEpochs| self.has_recorded_epochs(epochs, self.recovery_point) == Some(false);
+        let has_differed = differs(epochs);
+        epochs.restrict_to(offsets);
+        if self.is_replicated && is_checksum_current && has_differed && differs(epochs) {
+            warn!(
+                log = %loader.dir.display(),
+                "the log has other leader epochs than it had, so it is compared with the other replicas; check the disk"
+            );
+            (self.before_truncation)();
+            // It would vouch for the other records in an election.
+            (self.lower_high_watermark)(self.log_start_offset.max(0))?;
+        }
+        epochs.save(loader.disk, loader.dir)
+    }
+}

@@ -1,0 +1,76 @@
+//! Files from before a truncation do not pass for the log that replaced them, although they are as long.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use storage::{AppendOrigin, LogDir, PartitionLog, StorageError};
+use test_support::log_fixture::{FaultyDisk, config, open_dir, partition, plain_batch, tempdir, topic_id};
+
+use crate::scrub::scrub;
+
+/// The offset from which the copy has other records.
+const DIVERGED: i64 = 2;
+/// The ends of the names of the files that can be put back.
+const KINDS: [&str; 6] = [".log", "index", ".snapshot", "epoch-checkpoint", "manifest", "point-offset-checkpoint"];
+
+fn open(path: &Path) -> (LogDir, Result<PartitionLog, StorageError>) {
+    let dir = open_dir(&FaultyDisk::default(), path);
+    let log = dir.open_replica(&partition(0), topic_id(1), config(), true);
+    (dir, log)
+}
+
+/// Truncates the log at `start`, appends `count` records as the leader of `epoch`, and shuts down.
+fn write(path: &Path, start: i64, epoch: i32, count: i64) {
+    let (dir, log) = open(path);
+    let log = log.unwrap();
+    log.become_follower();
+    log.truncate_to(start).unwrap();
+    log.become_leader(epoch).unwrap();
+    (0..count).for_each(|_| _ = log.append_as_leader(plain_batch(1, 7, b"v"), epoch, AppendOrigin::Client, 7).unwrap());
+    log.set_high_watermark(start + count);
+    log.close().unwrap();
+    dir.close_clean([&log].into_iter()).unwrap();
+}
+
+fn files_of(path: &Path, kinds: &[&str]) -> Vec<PathBuf> {
+    let entries = [path.to_owned(), path.join(partition(0).to_string())].into_iter().flat_map(fs::read_dir).flatten();
+    let is_wanted = |file: &PathBuf| kinds.iter().any(|kind| file.to_string_lossy().ends_with(kind));
+    entries.map(|entry| entry.unwrap().path()).filter(is_wanted).collect()
+}
+
+/// Replaces the records of `old_epoch` by `count` records of `new_epoch`, and puts back the earlier files of some `kinds`.
+fn put_back(kinds: &[&str], (old_epoch, new_epoch): (i32, i32), count: i64) -> tempfile::TempDir {
+    let path = tempdir();
+    write(path.path(), 0, 1, DIVERGED);
+    write(path.path(), DIVERGED, old_epoch, 6);
+    let copy: Vec<_> = files_of(path.path(), kinds).into_iter().map(|file| (fs::read(&file), file)).collect();
+    write(path.path(), DIVERGED, new_epoch, count);
+    files_of(path.path(), kinds).iter().for_each(|file| fs::remove_file(file).unwrap());
+    copy.into_iter().for_each(|(bytes, file)| fs::write(file, bytes.unwrap()).unwrap());
+    path
+}
+
+#[test]
+fn copy_from_before_a_truncation_is_not_trusted() {
+    let cases = [((1, 2), 4), ((1, 2), 6), ((2, 1), 4), ((2, 1), 6)];
+    for (choice, (epochs, count)) in (0..1 << KINDS.len()).flat_map(|choice| cases.map(|case| (choice, case))) {
+        let kinds: Vec<_> = (0..KINDS.len()).filter(|bit| choice >> bit & 1 == 1).map(|bit| KINDS[bit]).collect();
+        let (path, case) = (put_back(&kinds, epochs, count), format!("{kinds:?}, epochs {epochs:?}, {count} records"));
+        let (dir, log) = open(path.path());
+        let Ok(log) = log else {
+            // A repair replaces the log. An older snapshot or manifest may contradict even the right segment.
+            assert!(matches!(log, Err(StorageError::Corrupt { .. })) && choice != 0, "{case}: {log:?}");
+            continue;
+        };
+        let is_doubted = dir.was_truncated(&partition(0));
+        if !kinds.contains(&".log") {
+            assert_eq!((log.last_epoch(), log.log_end_offset()), (epochs.1, DIVERGED + count), "{case}");
+            assert!(!is_doubted || kinds.contains(&".snapshot"), "{case}");
+        } else if log.epoch_for_offset(DIVERGED) == Some(epochs.1) {
+            // The epochs outrank the batches, which therefore count as damaged.
+            assert_eq!(scrub(&log).first().map(|damage| damage.offsets.start), Some(DIVERGED), "{case}");
+        } else {
+            assert!(is_doubted && log.checkpointed_high_watermark() <= DIVERGED, "{case}");
+        }
+    }
+}
