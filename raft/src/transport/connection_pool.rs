@@ -267,7 +267,7 @@ impl ConnectionPool {
         }
         insert_bounded(&mut lock(&self.advertised), &peer.directory_id, peer.address.clone());
         insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
-        self.peer_clocks.record(&peer.directory_id, peer.now_ms);
+        self.peer_clocks.record_handshake(&peer.directory_id, peer.now_ms);
     }
 
     /// Learns member addresses from `info`, the report of a peer that this node polled. An address that this node

@@ -52,11 +52,22 @@ impl PeerClocks {
         now_ms
     }
 
+    /// Records the time in a handshake. An outdated clock that returns is as new as one that appears. Only a handshake counts
+    /// as a return, because two running clocks would otherwise outdate each other in turn.
+    pub(super) fn record_handshake(&self, member_id: &str, now_ms: Option<i64>) {
+        self.record_reading(member_id, now_ms, true);
+    }
+
     pub(super) fn record(&self, member_id: &str, now_ms: Option<i64>) {
+        self.record_reading(member_id, now_ms, false);
+    }
+
+    fn record_reading(&self, member_id: &str, now_ms: Option<i64>, is_handshake: bool) {
         let Some(reported_ms) = now_ms else { return };
         let mut readings = lock(&self.readings);
         let is_similar = |reading: &Reading| reading.now_ms().abs_diff(reported_ms) <= SIMILAR_MAX_MS;
-        if !readings.get(member_id).is_some_and(is_similar) {
+        let previous = readings.get(member_id).filter(|previous| !(is_handshake && previous.is_outdated));
+        if !previous.is_some_and(is_similar) {
             readings.values_mut().for_each(|reading| reading.is_outdated |= is_similar(reading));
         }
         insert_bounded(&mut readings, member_id, Reading { reported_ms, arrived: Instant::now(), is_outdated: false });
@@ -92,6 +103,19 @@ mod tests {
             clocks.record("silent", Some(DAY_MS));
             assert_eq!(days(), [Some(0), Some(1), Some(1)]);
         }
+    }
+
+    #[test]
+    fn clocks_that_run_in_turn_never_confirm_each_other() {
+        let clocks = PeerClocks::new();
+        let known = || ["first", "second"].map(|id| clocks.now_ms(id).is_some());
+        for id in ["first", "second", "first", "first", "second"] {
+            clocks.record_handshake(id, Some(DAY_MS));
+            clocks.record(id, Some(DAY_MS));
+            assert_eq!(known(), [id == "first", id == "second"]);
+        }
+        clocks.record("first", Some(DAY_MS));
+        assert_eq!(known(), [true, true], "both run");
     }
 
     #[test]
