@@ -82,6 +82,9 @@ pub struct MirrorStatus {
 pub struct TopicStatus {
     pub name: String,
     pub state: State,
+    /// Whether a failover has promoted it, without checking that the copy is complete.
+    #[serde(default)]
+    pub is_failed_over: bool,
     pub partitions: Vec<PartitionStatus>,
 }
 

@@ -49,7 +49,8 @@ fn not_ready(mut reasons: Vec<String>) -> ApiError {
 impl Mirrors {
     pub(super) async fn fail_over(&self, name: &str, pattern: Option<&str>) -> Result<(), ApiError> {
         let topic_ids = select(&self.cluster.image(), name, pattern)?.iter().map(|topic| topic.id).collect();
-        let change = MirrorChange::Promote { name: name.to_owned(), topic_ids, is_whole: pattern.is_none() };
+        let change =
+            MirrorChange::Promote { name: name.to_owned(), topic_ids, is_whole: pattern.is_none(), is_failover: true };
         self.change(name, change, "failed over").await
     }
 
@@ -104,12 +105,9 @@ impl Mirrors {
             return Err(not_ready(reasons));
         }
         let topic_ids = topics.iter().map(|topic| topic.id).collect();
-        self.change(
-            name,
-            MirrorChange::Promote { name: name.to_owned(), topic_ids, is_whole: pattern.is_none() },
-            "promoted",
-        )
-        .await
+        let change =
+            MirrorChange::Promote { name: name.to_owned(), topic_ids, is_whole: pattern.is_none(), is_failover: false };
+        self.change(name, change, "promoted").await
     }
 
     /// Copies the topics and groups once more, and then looks up the ends of the selected topics.

@@ -97,6 +97,7 @@ impl Mirrors {
             topics.push(TopicStatus {
                 name: topic.name.to_string(),
                 state: topic_state(mirror, topic, mirrored),
+                is_failed_over: mirrored.is_failed_over,
                 partitions,
             });
         }

@@ -188,19 +188,24 @@ async fn promote(cluster: &Cluster, args: &PromoteArgs, verb: Verb) -> Outcome {
         }
         sleep(POLL_INTERVAL).await;
     };
-    print_as(*output, &mirror, |mirror| report::promoted(mirror, is_planned))?;
+    // Another command may have failed over before or while this one waited.
+    let is_failed_over = mirror.topics.iter().any(|topic| topic.is_failed_over);
+    print_as(*output, &mirror, |mirror| report::promoted(mirror, is_planned && !is_failed_over))?;
     if mirror.topics.iter().any(|topic| topic.state != State::Promoted) {
         return Err(Failure::Input(
             "some partitions are not writable yet\n  the cluster finishes once their replicas are online; run `ottla doctor`".to_owned()
         ));
     }
-    // A repeated command also gets here after a failover, or once a producer that was not stopped has written again.
+    // A repeated command also gets here once a producer that was not stopped has written again.
     let is_lossy = |topic: &TopicStatus| {
         topic.lag() > Some(0) || topic.partitions.iter().any(|partition| !partition.open_transactions.is_empty())
     };
     let lacks_topics = args.topics.is_none() && mirror.problems.iter().any(|problem| problem.topic.is_some());
     match is_planned && (lacks_topics || mirror.topics.iter().any(is_lossy)) {
         true => Err(Failure::Input("the topics are writable, but the source has records that they lack".to_owned())),
+        false if is_planned && is_failed_over => Err(Failure::Input(
+            "the topics are writable, but a failover has ended their copying\n  compare their end offsets with the source's".to_owned(),
+        )),
         false => Ok(()),
     }
 }

@@ -45,6 +45,9 @@ pub struct MirroredTopic {
     pub added_ms: i64,
     /// Whether copying has ended for good. Each partition accepts writes once its leader has finished it.
     pub is_promoted: bool,
+    /// Whether a failover has ended it, which does not check that the copy is complete.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_failed_over: bool,
     /// What the partitions' leaders have noticed, by partition.
     pub findings: BTreeMap<i32, SourceFindings>,
     /// Where copying ended, by partition.
@@ -102,6 +105,8 @@ pub enum MirrorChange {
         #[serde(with = "serde_adapters::uuids")]
         topic_ids: Vec<Uuid>,
         is_whole: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_failover: bool,
     },
     /// Leaders' reports on promoted partitions whose logs are committed, sorted by topic. Stale ones are ignored.
     Finish(Vec<FinishedPartition>),

@@ -96,7 +96,9 @@ impl Image {
                     self.mirrored_topics.insert(partition.topic_id, Arc::new(mirrored));
                 })
             }
-            MirrorChange::Promote { name, topic_ids, is_whole } => self.promote(name, topic_ids, *is_whole),
+            MirrorChange::Promote { name, topic_ids, is_whole, is_failover } => {
+                self.promote(name, topic_ids, *is_whole, *is_failover)
+            }
             MirrorChange::Finish(partitions) => {
                 let by_topic = partitions.chunk_by(|one, next| one.partition.topic_id == next.partition.topic_id);
                 by_topic.for_each(|partitions| self.finish(partitions));
@@ -184,7 +186,13 @@ impl Image {
         is_current.then(|| MirroredTopic::clone(mirrored)).ok_or_else(concurrent_change)
     }
 
-    fn promote(&mut self, name: &str, topic_ids: &[Uuid], is_whole: bool) -> Result<(), ApiError> {
+    fn promote(
+        &mut self,
+        name: &str,
+        topic_ids: &[Uuid],
+        is_whole: bool,
+        is_failed_over: bool,
+    ) -> Result<(), ApiError> {
         let mut mirror = Mirror::clone(self.mirror(name)?);
         let before = self.clone();
         let own = before.topics_of_mirror(name);
@@ -199,7 +207,7 @@ impl Image {
             for state in topic.partitions.iter_mut().filter(|state| state.leader != NO_LEADER) {
                 state.start_epoch(state.leader_epoch + 1);
             }
-            let promoted = MirroredTopic { is_promoted: true, ..MirroredTopic::clone(mirrored) };
+            let promoted = MirroredTopic { is_promoted: true, is_failed_over, ..MirroredTopic::clone(mirrored) };
             self.mirrored_topics.insert(topic.id, Arc::new(promoted));
             mirror.promoted_topics.insert(topic.name.to_string());
             self.insert_topic(topic);

@@ -38,6 +38,17 @@ async fn promotion_waits_for_everything_that_the_source_has() {
 }
 
 #[test]
+fn promotion_does_not_vouch_for_a_failover() {
+    let mut pair = Pair::mirrored();
+    pair.source.crash();
+    run(&pair.copy.address, "mirror failover m --topics t");
+    pair.copy = pair.copy.restart();
+    assert_fails(&pair.copy.address, &format!("{PROMOTE} --topics t"), "a failover has ended their copying");
+    run(&pair.copy.address, "mirror failover m");
+    assert_fails(&pair.copy.address, PROMOTE, "a failover has ended their copying");
+}
+
+#[test]
 fn problem_that_has_ended_is_not_reported_as_a_loss() {
     let mut pair = Pair::mirrored();
     run(&pair.copy.address, "topic create taken");
