@@ -194,7 +194,8 @@ impl Image {
     /// in sync and that of `report` was not.
     fn has_missed_deletion(&self, partition: &PartitionState, report: &LogReport) -> bool {
         let is_electable = |report: &LogReport| partition.electable_replicas().any(|id| id == report.broker_id);
-        let later = || self.active_reports(partition).filter(|other| other.log.start > report.log.start);
+        let has_deleted = |other: &&LogReport| other.log.start > report.log.start && !other.log.is_tiered;
+        let later = || self.active_reports(partition).filter(has_deleted);
         self.metadata_version >= MetadataVersion::V4
             && (later().count() >= 2 || !is_electable(report) && later().any(is_electable))
     }

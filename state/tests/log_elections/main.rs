@@ -23,7 +23,7 @@ struct Cluster {
 /// Summarizes a log from offset 0 to `end`. `epochs` lists each leader epoch with its first offset.
 fn log(epochs: &[(i32, i64)], high_watermark: i64, end: i64) -> LogSummary {
     let epochs = epochs.iter().map(|(epoch, start)| EpochStart { epoch: *epoch, start: *start }).collect();
-    LogSummary { start: 0, high_watermark, end, epochs }
+    LogSummary { start: 0, high_watermark, end, epochs, is_tiered: false }
 }
 
 /// A log with `end` records of leader epoch 0, whose high watermark was not checkpointed.
@@ -260,7 +260,7 @@ fn logs_that_match_only_below_a_high_watermark_lack_committed_records() {
 
 #[test]
 fn higher_epoch_alone_does_not_beat_in_sync_replicas_with_torn_writes() {
-    let emptied = LogSummary { start: 95, high_watermark: 95, end: 95, epochs: Vec::new() };
+    let emptied = LogSummary { start: 95, ..log(&[], 95, 95) };
     for (case, torn, third, leaders) in [
         ("wrong epoch in the last batch", records(100), log(&[(0, 0), (1, 49)], 48, 50), [3, 1]),
         ("deposed leader", records(100), log(&[(0, 0), (1, 90)], 0, 120), [3, 1]),
@@ -376,6 +376,18 @@ fn replica_that_missed_a_deletion_loses_a_tie() {
         (1..=3).zip(starts).for_each(|(id, start)| cluster.report(id, LogSummary { start, ..records(100) }));
         assert_eq!(cluster.outcome(), (leader, false), "version {version}, starts {starts:?}");
     }
+}
+
+#[test]
+fn replica_that_has_evicted_less_has_missed_no_deletion() {
+    let mut cluster = Cluster::new(&[1, 2, 3], "1");
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    [2, 3, 1].into_iter().for_each(|id| cluster.fence(id));
+    (1..=3).for_each(|id| cluster.restart(id));
+    for (id, start) in [(1, 0), (2, 50), (3, 50)] {
+        cluster.report(id, LogSummary { start, is_tiered: true, ..records(100) });
+    }
+    assert_eq!(cluster.outcome(), (1, false));
 }
 
 #[test]
