@@ -67,11 +67,37 @@ async fn delete_below(nodes: &Supervisor, leader: i32, offset: i64, timeout_ms: 
     if code.is_error() { Err(code.to_string()) } else { Ok(()) }
 }
 
+/// Removes the log start offsets from a stopped node's partition inventory, as if an earlier release had written it.
+fn drop_recorded_starts(nodes: &Supervisor, id: i32) {
+    let path = nodes.nodes[&id].data_dir.join("ottla-partition-inventory");
+    let drop_start = |line: &str| match line.split(' ').collect::<Vec<_>>().as_slice() {
+        [fields @ .., _, _] if fields.len() == 4 => {
+            format!("{0} {1}\n", fields.join(" "), crc32c::crc32c(fields.join(" ").as_bytes()))
+        }
+        _ => format!("{line}\n"),
+    };
+    fs::write(&path, fs::read_to_string(&path).unwrap().lines().map(drop_start).collect::<String>()).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_lost_its_checkpoint_needs_no_witness_of_a_deletion_that_it_recorded() {
+    let (mut nodes, end) = start_with_records().await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
+    nodes.kill_all();
+    fs::write(nodes.node(1).data_dir.join("log-start-offset-checkpoint"), "damaged").unwrap();
+    [1, 3].into_iter().for_each(|id| nodes.node(id).start());
+    until_state(&mut nodes, 1, |leader, isr| leader > 0 && isr.contains(&1) && isr.contains(&3)).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletion_survives_when_the_followers_return_first() {
     let (mut nodes, end) = start_with_records().await;
     nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
     nodes.kill_all();
+    [2, 3].into_iter().for_each(|id| drop_recorded_starts(&nodes, id));
     [2, 3].into_iter().for_each(|id| nodes.node(id).start());
     until_state(&mut nodes, 2, |leader, isr| leader > 1 && isr.len() == 2).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
@@ -113,6 +139,7 @@ async fn elected_replica_repeats_each_deletion_that_it_missed() {
     nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 2, 4_000).await).await;
     nodes.kill_all();
     fs::write(checkpoint, outdated).unwrap();
+    drop_recorded_starts(&nodes, 3);
     [1, 3].into_iter().for_each(|id| nodes.node(id).start());
     // The longer log wins.
     until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
@@ -131,6 +158,7 @@ async fn successor_of_a_leader_that_lost_its_checkpoint_repeats_the_deletion() {
     nodes.wait_until("the records are deleted", async |nodes| delete_below(nodes, 2, start, 4_000).await).await;
     nodes.kill_all();
     fs::write(nodes.node(2).data_dir.join("log-start-offset-checkpoint"), "damaged").unwrap();
+    drop_recorded_starts(&nodes, 2);
     [1, 2].into_iter().for_each(|id| nodes.node(id).start());
     until_state(&mut nodes, 1, |_, isr| isr.contains(&1)).await;
     one_partition::run(&mut nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
@@ -162,6 +190,7 @@ async fn leader_that_lost_its_checkpoint_repeats_the_deletion() {
     nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
     nodes.kill_all();
     std::fs::remove_file(nodes.node(1).data_dir.join("log-start-offset-checkpoint")).unwrap();
+    drop_recorded_starts(&nodes, 1);
     nodes.start_all();
     nodes.wait_until_healthy().await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);
@@ -175,6 +204,7 @@ async fn leader_that_lost_its_checkpoint_needs_only_one_witness_of_a_deletion_th
     nodes.wait_until("the records are deleted", async |nodes| delete(nodes, 1, 4_000).await).await;
     nodes.kill_all();
     std::fs::remove_file(nodes.node(1).data_dir.join("log-start-offset-checkpoint")).unwrap();
+    drop_recorded_starts(&nodes, 1);
     nodes.start_all();
     nodes.wait_until_healthy().await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, START..end);

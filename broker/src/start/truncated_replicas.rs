@@ -9,6 +9,7 @@ use tracing::{debug, warn};
 use super::BrokerError;
 use super::registration::{replicated_partitions, report_loss};
 use crate::cluster::{Cluster, raise_metadata_version};
+use crate::partition::Partition;
 
 /// Call this after the logs are open and before the broker is unfenced, so that no election trusts such a replica.
 pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
@@ -19,7 +20,7 @@ pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
     truncated.retain(|local| {
         let dir = partitions.dir_of((local.topic_id, local.partition.index));
         let open = partitions.get_open(local.topic_id, local.partition.index);
-        let lacks_producers = open.is_some_and(|open| open.tier().is_some() && open.log().lacks_tiered_producers());
+        let lacks_producers = open.is_some_and(|open| lacks_tiered_producers(&open));
         if lacks_producers {
             warn!(partition = %local.partition, "the producer snapshot is missing or damaged; getting it from another replica; check the disk");
         }
@@ -38,4 +39,13 @@ pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
         }
     }
     Ok(())
+}
+
+fn lacks_tiered_producers(partition: &Partition) -> bool {
+    if partition.tier().is_none()
+        && let Err(error) = partition.log().accept_producers()
+    {
+        debug!(%partition, %error, "cannot record that no producer state is missing");
+    }
+    partition.log().lacks_tiered_producers()
 }

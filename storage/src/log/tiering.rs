@@ -4,10 +4,14 @@ use std::sync::atomic::Ordering;
 
 use tracing::warn;
 
-use super::PartitionLog;
+use super::{PartitionLog, WriterState};
 use crate::error::StorageError;
+use crate::file_io::{create_file, read_file, remove_file};
 use crate::mutex::lock;
-use crate::producers::ProducerStates;
+use crate::producers::{ProducerStates, remove_snapshots_except};
+
+/// An empty file that shows that the snapshots beside it lack the producers of the batches before the first segment.
+const INCOMPLETE_PRODUCERS_FILE: &str = "incomplete-producers";
 
 /// How much of a tiered log stays on disk. `None` means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +60,29 @@ impl PartitionLog {
         self.lacks_tiered_producers.load(Ordering::Acquire)
     }
 
+    /// Keeps [`PartitionLog::lacks_tiered_producers`] through a restart, because the next snapshot would hide the loss. Call
+    /// this when a replica with a directory is opened.
+    pub(crate) fn remember_lacking_producers(&self) -> Result<(), StorageError> {
+        let (disk, path) = (&*self.shared.disk, self.dir.join(INCOMPLETE_PRODUCERS_FILE));
+        if self.lacks_tiered_producers() {
+            if let Err(error) = create_file(disk, &path).and_then(|_| disk.sync_dir(&self.dir)) {
+                warn!(partition = %self.partition, %error, "cannot record that producer state is missing; check the disk");
+            }
+        } else if self.log_start_offset() > 0 {
+            let marker = read_file(disk, &path).map_err(StorageError::io("read", &path))?;
+            self.lacks_tiered_producers.store(marker.is_some(), Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Ends [`PartitionLog::lacks_tiered_producers`]. Without tiered storage, the batches before the first segment are gone.
+    pub fn accept_producers(&self) -> Result<(), StorageError> {
+        if !self.lacks_tiered_producers.swap(false, Ordering::AcqRel) {
+            return Ok(());
+        }
+        remove_file(&*self.shared.disk, &self.dir.join(INCOMPLETE_PRODUCERS_FILE))
+    }
+
     /// Takes the state of the batches before the first segment from the leader's [`PartitionLog::producer_snapshot_at`]
     /// `offset`, and saves it. The log still lacks them if the snapshot is corrupt, or if its last batch has moved, which
     /// must be repaired before anything is saved. Blocks on disk I/O.
@@ -74,14 +101,25 @@ impl PartitionLog {
         if self.has_moved_last_batch() {
             return Ok(());
         }
-        self.lacks_tiered_producers.store(false, Ordering::Release);
+        let saved = self.save_producers_alone(&mut writer, now_ms);
+        // The marker stays after a failure, so that the next start asks again.
+        saved.inspect_err(|_| self.lacks_tiered_producers.store(false, Ordering::Release))?;
+        self.accept_producers()
+    }
+
+    /// Saves a snapshot and removes the earlier ones, to which a truncation would otherwise go back.
+    fn save_producers_alone(&self, writer: &mut WriterState, now_ms: i64) -> Result<(), StorageError> {
         self.check_open()?;
-        if self.active_segment() == (self.log_end_offset(), 0) {
-            return writer.producers.save(&*self.shared.disk, &self.dir, self.log_end_offset(), None);
+        let (disk, end) = (&*self.shared.disk, self.log_end_offset());
+        if self.active_segment().1 > 0 {
+            // A snapshot needs the batches before it to be durable, and a roll provides both.
+            self.roll(writer, now_ms)?;
+        } else if self.active_segment().0 == end {
+            writer.producers.save(disk, &self.dir, end, None)?;
+        } else {
+            return Ok(());
         }
-        drop(writer);
-        // A snapshot needs the batches before it to be durable, and a roll provides both.
-        self.roll_if_not_empty(now_ms)
+        remove_snapshots_except(disk, &self.dir, Some(end))
     }
 
     fn has_moved_last_batch(&self) -> bool {

@@ -297,20 +297,19 @@ impl LogDir {
         }
         let (recovery_point, log_start_offset) = self.shared.checkpoints.recovery_point_and_log_start(partition);
         let recorded = self.shared.inventory.get(partition).filter(|entry| entry.topic_id == topic_id);
-        let epochs_checksum = recorded.map(|entry| entry.epochs_checksum);
-        let has_rebooted = self.has_rebooted;
         let before_truncation = &|| lock(&self.truncations).add(disk, &self.path, Some(partition));
         let high_watermark = self.shared.checkpoints.high_watermark(partition);
         let lower_high_watermark = &|offset| self.shared.checkpoints.lower_high_watermark(disk, partition, offset);
         let checkpointed = Checkpointed {
             clean,
-            has_rebooted,
+            has_rebooted: self.has_rebooted,
             before_truncation,
             lower_high_watermark,
             high_watermark,
             recovery_point,
             log_start_offset,
-            epochs_checksum,
+            epochs_checksum: recorded.map(|entry| entry.epochs_checksum),
+            recorded_start_offset: recorded.map_or(0, |entry| entry.log_start_offset),
             // Manifests, the inventory and the checksums of checkpoints came with the same release.
             expects_manifest: recorded.is_some() || self.shared.checkpoints.has_checked_recovery_point(partition),
             is_replicated,
@@ -322,8 +321,12 @@ impl LogDir {
             self.shared.checkpoints.set_cleaned_offset(disk, partition, 0)?;
         }
         if recovered.has_dir {
-            let entry = InventoryEntry { topic_id, epochs_checksum: recovered.epochs.checksum() };
-            self.shared.inventory.record(disk, partition, entry);
+            let (epochs_checksum, log_start_offset) = (recovered.epochs.checksum(), recovered.log_start_offset);
+            self.shared.inventory.record(
+                disk,
+                partition,
+                InventoryEntry { topic_id, epochs_checksum, log_start_offset },
+            );
             if is_replicated && recovery_point == 0 && recovered.log_end_offset > 0 {
                 // The last process may have been killed before it flushed the entry. A full disk must not keep the log closed.
                 let _ = self.shared.inventory.flush(disk, &self.shared.checkpoints);
@@ -333,7 +336,11 @@ impl LogDir {
             self.request_checkpoint();
         }
         let is_new_replica = is_replicated && recovered.log_end_offset == 0;
+        let has_dir = recovered.has_dir;
         let log = PartitionLog::new(Arc::clone(&self.shared), partition.clone(), topic_id, dir, config, recovered);
+        if is_replicated && has_dir {
+            log.remember_lacking_producers()?;
+        }
         if is_new_replica {
             log.unsynced_names.require_inventory_flush();
         }

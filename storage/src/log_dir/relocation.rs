@@ -35,7 +35,7 @@ impl LogDir {
     ) -> Result<(), StorageError> {
         let (disk, inventory) = (&*self.shared.disk, &self.shared.inventory);
         for (partition, topic_id) in partitions {
-            inventory.record(disk, partition, InventoryEntry { topic_id, epochs_checksum: 0 });
+            inventory.record(disk, partition, InventoryEntry::without_records(topic_id));
         }
         inventory.save(disk, &self.shared.checkpoints)
     }

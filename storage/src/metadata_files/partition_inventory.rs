@@ -2,7 +2,8 @@
 //!
 //! A partition has no directory before its first append, so only a record outside that directory can distinguish a
 //! removed log from an empty log. The inventory also verifies the directory's two files that have no checksum: it
-//! stores the topic ID of `partition.metadata` and a checksum of `leader-epoch-checkpoint`.
+//! stores the topic ID of `partition.metadata` and a checksum of `leader-epoch-checkpoint`. With those epochs, its copy of the
+//! log start offset keeps records deleted if their checkpoint is lost.
 //!
 //! A change is appended as a line without an fsync, which survives a process crash and adds no latency. The next
 //! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
@@ -34,10 +35,18 @@ const FILE: &str = "ottla-partition-inventory";
 pub(crate) struct InventoryEntry {
     pub(crate) topic_id: Uuid,
     pub(crate) epochs_checksum: u32,
+    /// The log start offset when those epochs were saved.
+    pub(crate) log_start_offset: i64,
+}
+
+impl InventoryEntry {
+    pub(crate) const fn without_records(topic_id: Uuid) -> InventoryEntry {
+        InventoryEntry { topic_id, epochs_checksum: 0, log_start_offset: 0 }
+    }
 }
 
 /// The entry for a partition whose directory the broker removed on purpose.
-const REMOVED: InventoryEntry = InventoryEntry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
+const REMOVED: InventoryEntry = InventoryEntry::without_records(Uuid::ZERO);
 
 /// The record of which partitions have a directory in one data directory, kept in memory and in a file.
 #[derive(Debug)]
@@ -178,7 +187,10 @@ fn render(entries: &BTreeMap<TopicPartition, InventoryEntry>) -> String {
 }
 
 fn render_line(partition: &TopicPartition, entry: InventoryEntry) -> String {
-    let fields = format!("{} {} {} {}", partition.topic, partition.index, entry.topic_id, entry.epochs_checksum);
+    let InventoryEntry { topic_id, epochs_checksum, log_start_offset } = entry;
+    // Earlier releases neither write nor read the last field.
+    let start = if log_start_offset > 0 { format!(" {log_start_offset}") } else { String::new() };
+    let fields = format!("{} {} {topic_id} {epochs_checksum}{start}", partition.topic, partition.index);
     format!("{fields} {}\n", crc32c::crc32c(fields.as_bytes()))
 }
 
@@ -189,10 +201,9 @@ fn parse_line(line: &str) -> Option<(TopicPartition, InventoryEntry)> {
     }
     let mut parts = fields.split(' ');
     let partition = TopicPartition { topic: Arc::from(parts.next()?), index: parts.next()?.parse().ok()? };
-    Some((
-        partition,
-        InventoryEntry { topic_id: parts.next()?.parse().ok()?, epochs_checksum: parts.next()?.parse().ok()? },
-    ))
+    let (topic_id, epochs_checksum) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let log_start_offset = parts.next().map_or(Ok(0), str::parse).ok()?;
+    Some((partition, InventoryEntry { topic_id, epochs_checksum, log_start_offset }))
 }
 
 #[cfg(test)]
@@ -208,7 +219,7 @@ mod tests {
         let checkpoints = Checkpoints::open(&OsDisk, dir.path()).unwrap();
         let inventory = Inventory::open(&OsDisk, dir.path()).unwrap();
         let is_marked_after_restart = || {
-            inventory.record(&OsDisk, &partition, InventoryEntry { topic_id: Uuid([1; 16]), epochs_checksum: 0 });
+            inventory.record(&OsDisk, &partition, InventoryEntry::without_records(Uuid([1; 16])));
             inventory.mark_removed(&OsDisk, &partition);
             inventory.save(&OsDisk, &checkpoints).unwrap();
             Inventory::open(&OsDisk, dir.path()).unwrap().has_entry(&partition)

@@ -350,9 +350,8 @@ fn log_start_offset_may_be_inside_a_batch() {
     assert!(read_all(&log, 7) == sent);
 }
 
-/// The missing epochs confirm a deletion that only one follower reports to this replica.
 #[test]
-fn deleted_records_have_no_leader_epoch_after_a_crash_that_loses_the_log_start_offset() {
+fn records_stay_deleted_after_a_crash_that_loses_the_checkpoint() {
     for (seed, is_fetched_after_deletion) in (0..SEEDS).flat_map(|seed| [(seed, false), (seed, true)]) {
         let disk = SimDisk::default();
         let (dir, log) = open(&disk, &config(), 0);
@@ -374,7 +373,7 @@ fn deleted_records_have_no_leader_epoch_after_a_crash_that_loses_the_log_start_o
         let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
         let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
         let found = (log.log_start_offset(), log.epoch_for_offset(6), log.epoch_for_offset(7));
-        assert_eq!(found, (5, None, Some(2)), "seed {seed}, {is_fetched_after_deletion}");
+        assert_eq!(found, (7, None, Some(2)), "seed {seed}, {is_fetched_after_deletion}");
     }
 }
 

@@ -268,11 +268,11 @@ impl Scenario {
     fn crash(&mut self) {
         let first = self.log().segment_base_offsets().last().map(|(base, _)| *base);
         drop(self.open.take());
-        self.model.on_crash(first);
         let dir = self.path.path().join(format!("{TOPIC}-0"));
         if dir.exists() && !test_support::log_fixture::files(self.path.path(), ".log").is_empty() {
             self.damage(&dir);
         }
+        self.model.on_crash(first, dir.join("leader-epoch-checkpoint").exists());
         self.reopen();
         assert!(!self.open.as_ref().unwrap().0.was_clean());
         assert_eq!(self.log().flushed_offset(), self.model.end(), "recovered records are durable");

@@ -108,6 +108,33 @@ fn producers_of_a_lost_snapshot_are_taken_from_the_leader() {
 }
 
 #[test]
+fn later_snapshots_do_not_hide_that_one_was_lost() {
+    let disk = SimDisk::default();
+    let (dir, log) = open(&disk);
+    log.reset_with_producers(TIERED_END, Some(&leader_snapshot())).unwrap();
+    drop((dir, log));
+    disk.remove_file(Path::new(&format!("/data/{}/{TIERED_END:020}.snapshot", partition(0)))).unwrap();
+    for seed in 0..3 {
+        let (dir, log) = open(&disk);
+        assert!(log.lacks_tiered_producers(), "start {seed}");
+        log.become_leader(0).unwrap();
+        append(&log, plain_batch(1, 0, b"v")).unwrap();
+        log.roll_if_not_empty(0).unwrap();
+        drop((dir, log));
+        disk.restart(&mut Rng::with_seed(seed));
+    }
+    let (dir, log) = open(&disk);
+    log.restore_tiered_producers(TIERED_END, &leader_snapshot(), 0).unwrap();
+    log.become_follower();
+    log.truncate_to(TIERED_END + 2).unwrap();
+    drop((dir, log));
+    disk.end_process();
+    let (_dir, log) = open(&disk);
+    assert!(!log.lacks_tiered_producers());
+    assert_recognizes_retry(&log, "after a truncation to an incomplete snapshot");
+}
+
+#[test]
 fn producers_from_the_leader_survive_a_power_loss() {
     for batches in 0..2 {
         let disk = SimDisk::default();

@@ -58,6 +58,8 @@ pub(crate) struct Checkpointed<'a> {
     pub(crate) log_start_offset: i64,
     /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
     pub(crate) epochs_checksum: Option<u32>,
+    /// The log start offset that the inventory has recorded with that checksum.
+    pub(crate) recorded_start_offset: i64,
     /// Whether a release that maintains segment manifests has written the log.
     pub(crate) expects_manifest: bool,
     pub(crate) is_replicated: bool,
@@ -82,11 +84,20 @@ impl Checkpointed<'_> {
         Some(checksum == epochs.checksum() || epochs.start_offset_after(checksum) >= Some(added_from))
     }
 
+    /// Where the `stored` epochs start, if the inventory confirms them.
+    fn confirmed_epochs_start(&self, stored: Option<&LeaderEpochs>) -> Option<i64> {
+        stored.filter(|epochs| self.has_recorded_epochs(epochs, 0) == Some(true))?.start_offset()
+    }
+
     /// The offset below which a replica has deleted its records, by the checkpoint or by the first epoch.
     fn deleted_end(&self, stored: Option<&LeaderEpochs>) -> Option<i64> {
-        let confirmed = stored.filter(|epochs| self.has_recorded_epochs(epochs, 0) == Some(true));
-        let epochs_start = confirmed.and_then(LeaderEpochs::start_offset);
-        epochs_start.max(Some(self.log_start_offset)).filter(|_| self.is_replicated)
+        self.confirmed_epochs_start(stored).max(Some(self.log_start_offset)).filter(|_| self.is_replicated)
+    }
+
+    /// The start of a deletion that both the inventory and the epochs show, in case its checkpoint is lost. Neither suffices:
+    /// the inventory may be from before the log was reset, and records may have no epoch.
+    fn confirmed_start(&self, stored: Option<&LeaderEpochs>) -> i64 {
+        self.confirmed_epochs_start(stored).map_or(0, |start| start.min(self.recorded_start_offset))
     }
 
     /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose
@@ -158,6 +169,15 @@ impl Checkpointed<'_> {
         }
         let reason = format!("offset {offset} is missing, and no intact segment-manifest accounts for that");
         Err(StorageError::Corrupt { path: active.path().to_owned(), position: last.position, reason })
+    }
+
+    fn warn_without_manifest(&self, dir: &Path, config: &LogConfig, bases: &[i64], manifest: &Manifest) {
+        if config.compact && !self.is_replicated && bases.len() > 2 && self.is_unlisted(bases[0], manifest) {
+            warn!(
+                log = %dir.display(),
+                "segment-manifest is missing, so a lost segment would pass for compaction; if files were deleted, restore them"
+            );
+        }
     }
 
     /// Checks that the records before the `first` segment were deleted on purpose.
@@ -237,11 +257,10 @@ pub(crate) fn open(
         return open_empty(disk, dir, stored_epochs, empty_log(true));
     };
     checkpointed.check_start(disk, dir, first, manifest)?;
-    if config.compact && !checkpointed.is_replicated && bases.len() > 2 && checkpointed.is_unlisted(first, manifest) {
-        warn_without_manifest(dir);
-    }
+    checkpointed.warn_without_manifest(dir, config, &bases, manifest);
     let committed_epoch_check = CommittedEpochCheck::new(checkpointed, stored_epochs.as_ref());
     let deleted_end = checkpointed.deleted_end(stored_epochs.as_ref());
+    let confirmed_start = checkpointed.confirmed_start(stored_epochs.as_ref());
     let (mut epochs, epoch_rebuild) = checkpointed.confirm_epochs(stored_epochs, first);
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
@@ -284,7 +303,7 @@ pub(crate) fn open(
     manifest.rewrite_if_incomplete(disk, dir, &segments);
     Ok(RecoveredLog {
         segments,
-        log_start_offset: start.max(first),
+        log_start_offset: start.max(first).max(confirmed_start.min(end)),
         log_end_offset: end,
         epochs,
         producers,
@@ -307,13 +326,6 @@ fn list_durably(disk: &dyn Disk, dir: &Path, is_clean: bool) -> Result<Option<Ve
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
     }
     Ok(Some(names))
-}
-
-fn warn_without_manifest(dir: &Path) {
-    warn!(
-        log = %dir.display(),
-        "segment-manifest is missing, so a lost segment would pass for compaction; if files were deleted, restore them"
-    );
 }
 
 /// Opens the active segment and adds it to `segments`. Returns the log end offset, the producer state, and the values of

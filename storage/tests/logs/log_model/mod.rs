@@ -184,9 +184,11 @@ impl Model {
         self.batches.iter_mut().for_each(|batch| batch.appended_ms = i64::MAX);
     }
 
-    /// Models a crash. The log start offset then comes from the checkpoint or the first segment.
-    pub(crate) fn on_crash(&mut self, first_segment: Option<i64>) {
+    /// Models a crash. Without the leader epochs, the log start offset then comes from the checkpoint or the first segment.
+    pub(crate) fn on_crash(&mut self, first_segment: Option<i64>, has_epochs: bool) {
         self.on_restart();
-        self.start = self.checkpointed_start.max(first_segment.unwrap_or(0));
+        if !has_epochs {
+            self.start = self.checkpointed_start.max(first_segment.unwrap_or(0));
+        }
     }
 }
