@@ -35,7 +35,7 @@ pub struct LogSummary {
     /// The newest leader epochs that have records, in ascending order. The list reaches back to the epoch of the last
     /// committed record.
     pub epochs: Vec<EpochStart>,
-    /// Whether the partition is tiered, so that `start` is only where this replica has evicted.
+    /// Whether the partition has records in tiered storage, so that `start` is only where this replica has evicted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_tiered: bool,
 }
