@@ -107,8 +107,11 @@ impl PartitionLog {
         if synced.is_err() {
             self.unsynced_names.mark(level);
         } else if let Some(epochs_checksum) = saved_checksum.or((level >= DIRECTORY).then_some(0)) {
-            let entry =
-                InventoryEntry { topic_id: self.topic_id, epochs_checksum, log_start_offset: self.log_start_offset() };
+            let entry = InventoryEntry {
+                topic_id: self.topic_id,
+                epochs_checksum,
+                log_start_offset: Some(self.log_start_offset()),
+            };
             self.shared.inventory.record(&*self.shared.disk, &self.partition, entry);
         }
         synced.and_then(|()| self.flush_inventory_entry())

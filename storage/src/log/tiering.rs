@@ -1,16 +1,18 @@
 //! Support for logs that are copied to remote storage: their sizes, and starting a replica at the end of the copy.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tracing::warn;
 
 use super::{PartitionLog, WriterState};
+use crate::disk::DiskFile;
 use crate::error::StorageError;
-use crate::file_io::{create_file, read_file, remove_file};
+use crate::file_io::{read_file, remove_file};
 use crate::mutex::lock;
 use crate::producers::{ProducerStates, remove_snapshots_except};
 
-/// An empty file that shows that the snapshots beside it lack the producers of the batches before the first segment.
+/// A file that shows that the snapshots beside it lack the producers of the batches before the first segment.
 const INCOMPLETE_PRODUCERS_FILE: &str = "incomplete-producers";
 
 /// How much of a tiered log stays on disk. `None` means no limit.
@@ -65,7 +67,9 @@ impl PartitionLog {
     pub(crate) fn remember_lacking_producers(&self) -> Result<(), StorageError> {
         let (disk, path) = (&*self.shared.disk, self.dir.join(INCOMPLETE_PRODUCERS_FILE));
         if self.lacks_tiered_producers() {
-            if let Err(error) = create_file(disk, &path).and_then(|_| disk.sync_dir(&self.dir)) {
+            // The name counts, even on a full disk. The text keeps a cleanup of empty files from removing it.
+            let explain = |file: Arc<dyn DiskFile>| _ = file.write_at(b"The broker removes this file.\n", 0);
+            if let Err(error) = disk.open(&path, true).map(explain).and_then(|()| disk.sync_dir(&self.dir)) {
                 warn!(partition = %self.partition, %error, "cannot record that producer state is missing; check the disk");
             }
         } else if self.log_start_offset() > 0 {

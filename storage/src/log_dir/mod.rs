@@ -309,7 +309,7 @@ impl LogDir {
             recovery_point,
             log_start_offset,
             epochs_checksum: recorded.map(|entry| entry.epochs_checksum),
-            recorded_start_offset: recorded.map_or(0, |entry| entry.log_start_offset),
+            recorded_start_offset: recorded.and_then(|entry| entry.log_start_offset),
             // Manifests, the inventory and the checksums of checkpoints came with the same release.
             expects_manifest: recorded.is_some() || self.shared.checkpoints.has_checked_recovery_point(partition),
             is_replicated,
@@ -320,8 +320,13 @@ impl LogDir {
             // offsets would count as already compacted.
             self.shared.checkpoints.set_cleaned_offset(disk, partition, 0)?;
         }
+        if recovered.log_start_offset < log_start_offset {
+            let start = [(partition, recovered.log_start_offset)];
+            // After a failure, the next checkpoint writes the file.
+            let _ = self.shared.checkpoints.update_log_starts(disk, start.into_iter());
+        }
         if recovered.has_dir {
-            let (epochs_checksum, log_start_offset) = (recovered.epochs.checksum(), recovered.log_start_offset);
+            let (epochs_checksum, log_start_offset) = (recovered.epochs.checksum(), Some(recovered.log_start_offset));
             self.shared.inventory.record(
                 disk,
                 partition,

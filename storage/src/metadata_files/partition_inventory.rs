@@ -3,7 +3,7 @@
 //! A partition has no directory before its first append, so only a record outside that directory can distinguish a
 //! removed log from an empty log. The inventory also verifies the directory's two files that have no checksum: it
 //! stores the topic ID of `partition.metadata` and a checksum of `leader-epoch-checkpoint`. With those epochs, its copy of the
-//! log start offset keeps records deleted if their checkpoint is lost.
+//! log start offset corrects a checkpoint that is lost or outdated.
 //!
 //! A change is appended as a line without an fsync, which survives a process crash and adds no latency. The next
 //! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
@@ -35,13 +35,13 @@ const FILE: &str = "ottla-partition-inventory";
 pub(crate) struct InventoryEntry {
     pub(crate) topic_id: Uuid,
     pub(crate) epochs_checksum: u32,
-    /// The log start offset when those epochs were saved.
-    pub(crate) log_start_offset: i64,
+    /// The log start offset when those epochs were saved. Earlier releases neither write nor read it.
+    pub(crate) log_start_offset: Option<i64>,
 }
 
 impl InventoryEntry {
     pub(crate) const fn without_records(topic_id: Uuid) -> InventoryEntry {
-        InventoryEntry { topic_id, epochs_checksum: 0, log_start_offset: 0 }
+        InventoryEntry { topic_id, epochs_checksum: 0, log_start_offset: None }
     }
 }
 
@@ -188,8 +188,7 @@ fn render(entries: &BTreeMap<TopicPartition, InventoryEntry>) -> String {
 
 fn render_line(partition: &TopicPartition, entry: InventoryEntry) -> String {
     let InventoryEntry { topic_id, epochs_checksum, log_start_offset } = entry;
-    // Earlier releases neither write nor read the last field.
-    let start = if log_start_offset > 0 { format!(" {log_start_offset}") } else { String::new() };
+    let start = log_start_offset.map(|offset| format!(" {offset}")).unwrap_or_default();
     let fields = format!("{} {} {topic_id} {epochs_checksum}{start}", partition.topic, partition.index);
     format!("{fields} {}\n", crc32c::crc32c(fields.as_bytes()))
 }
@@ -202,7 +201,7 @@ fn parse_line(line: &str) -> Option<(TopicPartition, InventoryEntry)> {
     let mut parts = fields.split(' ');
     let partition = TopicPartition { topic: Arc::from(parts.next()?), index: parts.next()?.parse().ok()? };
     let (topic_id, epochs_checksum) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-    let log_start_offset = parts.next().map_or(Ok(0), str::parse).ok()?;
+    let log_start_offset = parts.next().map(str::parse).transpose().ok()?;
     Some((partition, InventoryEntry { topic_id, epochs_checksum, log_start_offset }))
 }
 

@@ -1,4 +1,4 @@
-//! Files from before a truncation do not pass for the log that replaced them, although they are as long.
+//! Files from before a truncation or a reset do not pass for those that replaced them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -72,5 +72,54 @@ fn copy_from_before_a_truncation_is_not_trusted() {
         } else {
             assert!(is_doubted && log.checkpointed_high_watermark() <= DIVERGED, "{case}");
         }
+    }
+}
+
+#[test]
+fn closed_segment_from_before_a_truncation_is_never_read() {
+    for kinds in [&[".log"][..], &[".log", "index"], &[".log", "index", ".snapshot", "epoch-checkpoint", "manifest"]] {
+        let path = tempdir();
+        write(path.path(), 0, 1, DIVERGED + 3);
+        let copy: Vec<_> = files_of(path.path(), kinds).into_iter().map(|file| (fs::read(&file), file)).collect();
+        write(path.path(), DIVERGED, 2, 3);
+        open(path.path()).1.unwrap().roll_if_not_empty(7).unwrap();
+        write(path.path(), DIVERGED + 3, 2, 2);
+        copy.into_iter().for_each(|(bytes, file)| fs::write(file, bytes.unwrap()).unwrap());
+        // The first start must not destroy the evidence.
+        for start in 0..2 {
+            let (dir, log) = open(path.path());
+            dir.record_boot_id().unwrap();
+            let Ok(log) = log else { continue };
+            for offset in DIVERGED..DIVERGED + 3 {
+                let read = log.read(offset, 1, i64::MAX, true);
+                assert!(read.is_err(), "{kinds:?}, start {start}, offset {offset}");
+            }
+            scrub(&log);
+            let damaged: Vec<_> = log.damage().into_iter().flat_map(|damage| damage.offsets).collect();
+            assert_eq!(damaged, [DIVERGED, DIVERGED + 1, DIVERGED + 2], "{kinds:?}, start {start}");
+        }
+    }
+}
+
+#[test]
+fn log_start_offset_from_before_a_reset_deletes_nothing() {
+    // The new log ends before and after that offset.
+    for count in [3, 12] {
+        let path = tempdir();
+        write(path.path(), 0, 1, 10);
+        let (dir, log) = open(path.path());
+        let log = log.unwrap();
+        log.advance_log_start_offset(8, 7).unwrap();
+        dir.checkpoint_log_starts([&log].into_iter()).unwrap();
+        let checkpoint = path.path().join("log-start-offset-checkpoint");
+        let outdated = fs::read(&checkpoint).unwrap();
+        log.become_follower();
+        log.reset_to(0).unwrap();
+        drop((dir, log));
+        write(path.path(), 0, 2, count);
+        fs::write(&checkpoint, &outdated).unwrap();
+        let log = open(path.path()).1.unwrap();
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (0, count));
+        assert_ne!(fs::read(&checkpoint).unwrap(), outdated);
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Such a copy can be as long as the log that it replaces, so no offset or size shows the loss. Its leader epochs do.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use tracing::warn;
@@ -15,8 +14,8 @@ use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::segment::Segment;
 
 impl Checkpointed<'_> {
-    /// Checks that the active segment has the batches of the last epoch, and not those that they replaced. The scrubber finds
-    /// batches with a higher epoch, and a single one with a lower epoch, but accepts a run of those.
+    /// Checks that the active segment has the batches of the last epoch, and not those that they replaced. A read or the scrubber
+    /// would find most of these too, but only after the replica has joined the ISR.
     pub(super) fn check_last_epoch(
         &self,
         disk: &dyn Disk,
@@ -44,20 +43,29 @@ impl Checkpointed<'_> {
         }
     }
 
-    /// Restricts the scanned `epochs` to `offsets` and saves them. Reports a possible loss if the inventory has recorded others.
+    /// Restricts the scanned `epochs` to the log and saves them. Reports a possible loss if the inventory has recorded others.
     pub(super) fn finish_epochs(
         &self,
         loader: &SegmentLoader<'_>,
         epochs: &mut LeaderEpochs,
-        offsets: Range<i64>,
+        deleted_end: Option<i64>,
+        end: i64,
     ) -> Result<(), StorageError> {
         // A power loss can leave an outdated checksum, which the file then does not match.
         let is_checksum_current = self.clean || !self.has_rebooted || loader.epoch_rebuild.is_none();
         // The recorded epochs may include one without records, and never include those of deleted records.
         let differs = |epochs: &LeaderEpochs| self.has_recorded_epochs(epochs, self.recovery_point) == Some(false);
         let has_differed = differs(epochs);
-        epochs.restrict_to(offsets);
+        // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
+        epochs.restrict_to(deleted_end.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end);
         if self.is_replicated && is_checksum_current && has_differed && differs(epochs) {
+            // A follower compares only its last epoch with the leader, which suffices only if all its files are of one time.
+            let last_flushed = self.recovery_point.min(end) - 1;
+            let stored_epoch = loader.epoch_rebuild.and_then(|rebuild| rebuild.stored_epoch(last_flushed));
+            if stored_epoch.is_some() && stored_epoch < epochs.epoch_for_offset(last_flushed) {
+                let reason = "some of its files were replaced by earlier ones, with other records".to_owned();
+                return Err(StorageError::Corrupt { path: loader.dir.to_owned(), position: 0, reason });
+            }
             warn!(
                 log = %loader.dir.display(),
                 "the log has other leader epochs than it had, so it is compared with the other replicas; check the disk"

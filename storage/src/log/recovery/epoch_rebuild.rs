@@ -24,6 +24,10 @@ impl EpochRebuild {
         EpochRebuild { stored, confirmed_end_offset, end_offset: Cell::new(first_offset) }
     }
 
+    pub(super) fn stored_epoch(&self, offset: i64) -> Option<i32> {
+        self.stored.epoch_for_offset(offset)
+    }
+
     /// The batch's epoch according to the confirmed part of the file. A batch that contradicts it is left to the scrubber.
     pub(super) fn confirmed_epoch(&self, batch: &Batch<'_>) -> Option<i32> {
         let offsets = batch.base_offset()..batch.next_offset();

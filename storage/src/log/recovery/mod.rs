@@ -59,7 +59,7 @@ pub(crate) struct Checkpointed<'a> {
     /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
     pub(crate) epochs_checksum: Option<u32>,
     /// The log start offset that the inventory has recorded with that checksum.
-    pub(crate) recorded_start_offset: i64,
+    pub(crate) recorded_start_offset: Option<i64>,
     /// Whether a release that maintains segment manifests has written the log.
     pub(crate) expects_manifest: bool,
     pub(crate) is_replicated: bool,
@@ -94,10 +94,25 @@ impl Checkpointed<'_> {
         self.confirmed_epochs_start(stored).max(Some(self.log_start_offset)).filter(|_| self.is_replicated)
     }
 
-    /// The start of a deletion that both the inventory and the epochs show, in case its checkpoint is lost. Neither suffices:
-    /// the inventory may be from before the log was reset, and records may have no epoch.
-    fn confirmed_start(&self, stored: Option<&LeaderEpochs>) -> i64 {
-        self.confirmed_epochs_start(stored).map_or(0, |start| start.min(self.recorded_start_offset))
+    /// Corrects a log start offset that contradicts both the inventory and the epochs, which are saved before a deletion is
+    /// acknowledged. Its checkpoint may be lost, or be from before the log was reset or its topic was created again. Neither
+    /// of the two suffices: the inventory may be outdated too, and records may have no epoch.
+    fn correct_start(&mut self, dir: &Path, stored: Option<&LeaderEpochs>, first: Option<i64>) {
+        let Some((epochs_start, recorded)) = self.confirmed_epochs_start(stored).zip(self.recorded_start_offset) else {
+            return;
+        };
+        let (low, high) = (epochs_start.min(recorded), epochs_start.max(recorded));
+        // On a full disk, segments are deleted before the epochs are saved.
+        if first.is_none_or(|first| first > high) {
+            return;
+        }
+        if self.log_start_offset > high {
+            warn!(
+                log = %dir.display(), checkpoint = self.log_start_offset, start = high,
+                "ignoring a log start offset that no finished deletion has set; if it was meant, delete the records again"
+            );
+        }
+        self.log_start_offset = self.log_start_offset.clamp(low, high);
     }
 
     /// Whether the manifest should list the segment at `base`, and does not. Nothing then confirms the indexes, by whose
@@ -237,12 +252,12 @@ pub(crate) fn open(
     dir: &Path,
     config: &LogConfig,
     limits: &SharedLimits,
-    checkpointed: Checkpointed<'_>,
+    mut checkpointed: Checkpointed<'_>,
     now_ms: i64,
 ) -> Result<RecoveredLog, StorageError> {
-    let start = checkpointed.log_start_offset.max(0);
-    let empty_log = |has_dir| RecoveredLog::empty(start, limits, has_dir);
-    let Some(names) = list_durably(disk, dir, checkpointed.clean)? else { return Ok(empty_log(false)) };
+    let Some(names) = list_durably(disk, dir, checkpointed.clean)? else {
+        return Ok(RecoveredLog::empty(checkpointed.log_start_offset.max(0), limits, false));
+    };
     let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
     let last_snapshot = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).max();
     let [has_manifest, has_epochs] =
@@ -251,16 +266,17 @@ pub(crate) fn open(
     let manifest = &Manifest::read(disk, dir)?;
     manifest.check_bases(dir, &bases)?;
     let stored_epochs = LeaderEpochs::open(disk, dir)?;
+    checkpointed.correct_start(dir, stored_epochs.as_ref(), bases.first().copied());
+    let start = checkpointed.log_start_offset.max(0);
     let (Some(first), Some(active)) = (bases.first().copied(), bases.last()) else {
         // An intact manifest would have failed the check above.
         checkpointed.check_empty(dir, stored_epochs.as_ref(), has_manifest || has_epochs && stored_epochs.is_none())?;
-        return open_empty(disk, dir, stored_epochs, empty_log(true));
+        return open_empty(disk, dir, stored_epochs, RecoveredLog::empty(start, limits, true));
     };
     checkpointed.check_start(disk, dir, first, manifest)?;
     checkpointed.warn_without_manifest(dir, config, &bases, manifest);
     let committed_epoch_check = CommittedEpochCheck::new(checkpointed, stored_epochs.as_ref());
     let deleted_end = checkpointed.deleted_end(stored_epochs.as_ref());
-    let confirmed_start = checkpointed.confirmed_start(stored_epochs.as_ref());
     let (mut epochs, epoch_rebuild) = checkpointed.confirm_epochs(stored_epochs, first);
     let Checkpointed { recovery_point, has_rebooted, before_truncation, .. } = checkpointed;
     // An epoch is saved before its first batch is flushed. A batch that contradicts that is left to the scrubber.
@@ -291,19 +307,17 @@ pub(crate) fn open(
     checkpointed.check_last_epoch(disk, &segments, &epochs, end)?;
     checkpointed.check_last_snapshot(&loader, last_snapshot, end, reread_bytes)?;
     if end < start {
-        let reset = open_empty(disk, dir, Some(epochs), empty_log(true))?;
+        let reset = open_empty(disk, dir, Some(epochs), RecoveredLog::empty(start, limits, true))?;
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
-    // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
-    let epochs_start = deleted_end.filter(|offset| *offset < end).unwrap_or(i64::MIN);
-    checkpointed.finish_epochs(&loader, &mut epochs, epochs_start..end)?;
+    checkpointed.finish_epochs(&loader, &mut epochs, deleted_end, end)?;
     if last_snapshot > Some(end) {
         remove_snapshots_beyond(disk, dir, end)?;
     }
     manifest.rewrite_if_incomplete(disk, dir, &segments);
     Ok(RecoveredLog {
         segments,
-        log_start_offset: start.max(first).max(confirmed_start.min(end)),
+        log_start_offset: start.max(first),
         log_end_offset: end,
         epochs,
         producers,

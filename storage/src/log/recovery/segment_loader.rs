@@ -173,7 +173,6 @@ impl SegmentLoader<'_> {
         if scanned.has_aborts {
             self.rebuild_txn_index(&segment, older)?;
         }
-        // Do not save leader epochs that are still being rebuilt: after a crash, the partial file would look complete.
         if self.epoch_rebuild.is_none() {
             self.save_epochs(epochs, end)?;
         }
@@ -187,7 +186,8 @@ impl SegmentLoader<'_> {
         if let Some(check) = self.committed_epoch_check {
             check.before_save(epochs, end)?;
         }
-        epochs.save(self.disk, self.dir)
+        // Rebuilt epochs are saved last. After a crash, a partial file would look complete, and the old one may show damage.
+        if self.epoch_rebuild.is_none() { epochs.save(self.disk, self.dir) } else { Ok(()) }
     }
 
     /// Rebuilds a segment's transaction index. The aborted transactions may have started in earlier segments.

@@ -129,7 +129,9 @@ impl PartitionLog {
             _ => BlockReader::new(disk, segment.path(), ReadMode::Cached, &Unthrottled, &is_cancelled),
         };
         let has_low_epoch = |offset| self.has_low_epoch(scrub_target, offset);
-        let mut verifier = Verifier::new(reader, scrub_target.bounds.clone(), &scrub_target.epochs, &has_low_epoch);
+        let starts_with_low_epoch = |offset| self.has_batch_at(offset) && has_low_epoch(offset);
+        let (bounds, epochs) = (scrub_target.bounds.clone(), &scrub_target.epochs);
+        let mut verifier = Verifier::new(reader, bounds, epochs, &has_low_epoch, &starts_with_low_epoch);
         if let Scope::Around(offset) = scope {
             // A missing file is for the verifier to report.
             verifier.restrict(segment.position_before(disk, offset - 1).unwrap_or(0), offset)?;
@@ -158,6 +160,13 @@ impl PartitionLog {
             _ if offset < scrub_target.bounds.offsets.end => false,
             _ => !matches!(scrub_target.role, WriterRole::Leader(epoch) if epoch >= recorded),
         }
+    }
+
+    fn has_batch_at(&self, offset: i64) -> bool {
+        let segments = self.segments();
+        let segment = segments.iter().rfind(|segment| segment.base_offset() <= offset);
+        let header = segment.and_then(|segment| segment.header_of(&*self.shared.disk, offset).ok()?);
+        header.is_some_and(|header| header.base_offset <= offset)
     }
 
     /// Returns the known damage at or above the log start offset, in log order.

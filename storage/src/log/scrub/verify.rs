@@ -55,6 +55,8 @@ pub(super) struct Verifier<'a> {
     epochs: &'a LeaderEpochs,
     /// Whether the batch at an offset outside the scan has a low leader epoch; see [`Verifier::accept`].
     has_low_epoch: &'a dyn Fn(i64) -> bool,
+    /// Like `has_low_epoch`, but false if no batch has that offset.
+    starts_with_low_epoch: &'a dyn Fn(i64) -> bool,
     /// The first offset gap between batches that were accepted.
     pub(super) first_gap: Option<OffsetGap>,
     position: u64,
@@ -72,6 +74,7 @@ impl<'a> Verifier<'a> {
         bounds: SegmentBounds,
         epochs: &'a LeaderEpochs,
         has_low_epoch: &'a dyn Fn(i64) -> bool,
+        starts_with_low_epoch: &'a dyn Fn(i64) -> bool,
     ) -> Verifier<'a> {
         let expected_offset = bounds.offsets.start;
         Verifier {
@@ -79,6 +82,7 @@ impl<'a> Verifier<'a> {
             bounds,
             epochs,
             has_low_epoch,
+            starts_with_low_epoch,
             first_gap: None,
             position: 0,
             expected_offset,
@@ -184,8 +188,18 @@ impl<'a> Verifier<'a> {
             let (expected, limit) = (self.expected_offset, self.bounds.offsets.end);
             return Some(format!("a batch has base offset {start}, but must lie between {expected} and {limit}"));
         }
-        let recorded = self.epochs.epoch_for_batch(&batch.offsets).filter(|recorded| batch.epoch > *recorded)?;
-        Some(format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
+        let recorded = self.epochs.epoch_for_batch(&batch.offsets)?;
+        let is_wrong = batch.epoch > recorded || batch.epoch < recorded && self.is_in_replaced_epoch(batch);
+        is_wrong.then(|| format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
+    }
+
+    /// Whether even the batch that started the recorded epoch has a lower one, as in a copy from before a truncation. The
+    /// first epoch's own batches may have been deleted.
+    fn is_in_replaced_epoch(&self, batch: &CheckedBatch) -> bool {
+        match self.epochs.starting_in(0..=batch.offsets.start) {
+            [_, .., (_, start)] => batch.epoch >= 0 && (self.starts_with_low_epoch)(*start),
+            _ => false,
+        }
     }
 
     /// Moves the scan back to the previous batch if that batch both follows an offset gap and overlaps `batch`. The
@@ -206,8 +220,8 @@ impl<'a> Verifier<'a> {
     /// Advances past `batch`, and returns the previous batch as damage if its leader epoch is corrupt.
     ///
     /// An epoch is "low" if it is below the one that the leader epoch cache records for the batch's offset. A single
-    /// low batch between normal ones is corrupt. A run of low batches is legitimate: a broker writes them after its
-    /// metadata was restored from an older copy.
+    /// low batch between normal ones is corrupt. A run of low batches after normal ones is legitimate: a broker writes them
+    /// after its metadata was restored from an older copy.
     fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
         let is_low = self.epochs.epoch_for_batch(&batch.offsets).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();
