@@ -40,6 +40,15 @@ impl PartitionLog {
         Ok(start)
     }
 
+    /// Saves the leader epochs, if a deletion or anything else has left them unsaved.
+    pub(crate) fn save_deletion(&self) -> Result<(), StorageError> {
+        if !lock(&self.epochs).is_unsaved() {
+            return Ok(());
+        }
+        let (writer, _flush_guard) = (lock(&self.writer), lock(&self.flush_lock));
+        if writer.has_dir && self.check_open().is_ok() { self.sync_names_and_epochs() } else { Ok(()) }
+    }
+
     /// Returns the number of closed segments that lie entirely below `start`.
     fn count_segments_below(&self, start: i64) -> usize {
         self.segments().windows(2).take_while(|pair| pair[1].base_offset() <= start).count()

@@ -381,8 +381,10 @@ impl LogDir {
     /// Makes the log start offsets of `logs` durable, at a fraction of the cost of [`LogDir::checkpoint`].
     pub fn checkpoint_log_starts<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
         self.shared.state.check()?;
-        let logs: Vec<&PartitionLog> = logs.collect();
-        let starts = logs.iter().filter(|log| !log.is_deleted()).map(|log| (log.partition(), log.log_start_offset()));
+        let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
+        // A full disk may have kept the deletion from saving the epochs, and recovery would then overrule the checkpoint.
+        logs.iter().try_for_each(|log| log.save_deletion())?;
+        let starts = logs.iter().map(|log| (log.partition(), log.log_start_offset()));
         let (disk, checkpoints) = (&*self.shared.disk, &self.shared.checkpoints);
         checkpoints.update_log_starts(disk, starts)?;
         // The leader epochs are the second record of a deletion, but recovery discards them without their checksum.

@@ -340,6 +340,19 @@ fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
 }
 
 #[test]
+fn deletion_that_a_full_disk_interrupted_is_durable_with_its_checkpoint() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
+    append(&log, plain_batch(5, 0, b"v")).unwrap();
+    log.flush().unwrap();
+    disk.inject(one_time_fault(Operation::Write, ".tmp", ErrorKind::StorageFull));
+    log.advance_log_start_offset(3, 9).unwrap_err();
+    dir.checkpoint_log_starts([&log].into_iter()).unwrap();
+    drop((dir, log));
+    assert_eq!(open_first_partition(&disk, path.path(), config()).1.log_start_offset(), 3);
+}
+
+#[test]
 fn journal_does_not_look_for_an_active_segment_that_was_deleted_from_a_full_disk() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (_dir, log) = open_first_partition(&disk, path.path(), config());
