@@ -26,7 +26,9 @@ fn write(path: &Path, start: i64, epoch: i32, count: i64) {
     log.become_follower();
     log.truncate_to(start).unwrap();
     log.become_leader(epoch).unwrap();
-    (0..count).for_each(|_| _ = log.append_as_leader(plain_batch(1, 7, b"v"), epoch, AppendOrigin::Client, 7).unwrap());
+    (0..count).for_each(|_| {
+        _ = log.append_as_leader(plain_batch(1, epoch.into(), b"v"), epoch, AppendOrigin::Client, 7).unwrap()
+    });
     log.set_high_watermark(start + count);
     log.close().unwrap();
     dir.close_clean([&log].into_iter()).unwrap();
@@ -75,30 +77,50 @@ fn copy_from_before_a_truncation_is_not_trusted() {
     }
 }
 
+fn change(path: &Path, action: impl FnOnce(&PartitionLog)) {
+    let (dir, log) = open(path);
+    let log = log.unwrap();
+    action(&log);
+    log.close().unwrap();
+    dir.close_clean([&log].into_iter()).unwrap();
+}
+
 #[test]
 fn closed_segment_from_before_a_truncation_is_never_read() {
-    for kinds in [&[".log"][..], &[".log", "index"], &[".log", "index", ".snapshot", "epoch-checkpoint", "manifest"]] {
+    let all = [".log", "index", ".snapshot", "epoch-checkpoint", "manifest"];
+    // After a deletion, the batch that started the epoch is not known to be among them.
+    for (kinds, is_deleted) in
+        [(&all[..1], false), (&all[..2], false), (&all, false), (&all[..1], true), (&all[..2], true)]
+    {
         let path = tempdir();
         write(path.path(), 0, 1, DIVERGED + 3);
         let copy: Vec<_> = files_of(path.path(), kinds).into_iter().map(|file| (fs::read(&file), file)).collect();
         write(path.path(), DIVERGED, 2, 3);
-        open(path.path()).1.unwrap().roll_if_not_empty(7).unwrap();
+        change(path.path(), |log| log.roll_if_not_empty(7).unwrap());
         write(path.path(), DIVERGED + 3, 2, 2);
+        change(path.path(), |log| _ = log.advance_log_start_offset(if is_deleted { DIVERGED } else { 0 }, 7).unwrap());
         copy.into_iter().for_each(|(bytes, file)| fs::write(file, bytes.unwrap()).unwrap());
         // The first start must not destroy the evidence.
         for start in 0..2 {
-            let (dir, log) = open(path.path());
+            let ((dir, log), case) = (open(path.path()), format!("{kinds:?}, deleted: {is_deleted}, start {start}"));
             dir.record_boot_id().unwrap();
             let Ok(log) = log else { continue };
-            for offset in DIVERGED..DIVERGED + 3 {
-                let read = log.read(offset, 1, i64::MAX, true);
-                assert!(read.is_err(), "{kinds:?}, start {start}, offset {offset}");
-            }
+            assert!((DIVERGED..DIVERGED + 3).all(|offset| log.read(offset, 1, i64::MAX, true).is_err()), "{case}");
             scrub(&log);
             let damaged: Vec<_> = log.damage().into_iter().flat_map(|damage| damage.offsets).collect();
-            assert_eq!(damaged, [DIVERGED, DIVERGED + 1, DIVERGED + 2], "{kinds:?}, start {start}");
+            assert_eq!(damaged, [DIVERGED, DIVERGED + 1, DIVERGED + 2], "{case}");
         }
     }
+}
+
+#[test]
+fn removing_the_epochs_of_an_emptied_log_casts_no_doubt() {
+    let path = tempdir();
+    write(path.path(), 0, 1, 3);
+    change(path.path(), |log| _ = log.advance_log_start_offset(3, 7).unwrap());
+    files_of(path.path(), &["epoch-checkpoint"]).iter().for_each(|file| fs::remove_file(file).unwrap());
+    let (dir, log) = open(path.path());
+    assert_eq!((log.unwrap().log_start_offset(), dir.was_truncated(&partition(0))), (3, false));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tracing::warn;
 
 use super::Checkpointed;
+use super::epoch_rebuild::EpochRebuild;
 use super::segment_loader::SegmentLoader;
 use crate::disk::Disk;
 use crate::error::StorageError;
@@ -54,11 +55,13 @@ impl Checkpointed<'_> {
         // A power loss can leave an outdated checksum, which the file then does not match.
         let is_checksum_current = self.clean || !self.has_rebooted || loader.epoch_rebuild.is_none();
         // The recorded epochs may include one without records, and never include those of deleted records.
+        // Without their file, the epochs of compacted and deleted batches cannot be rebuilt, so a difference proves nothing.
+        let is_comparable = is_checksum_current && loader.epoch_rebuild.is_none_or(EpochRebuild::has_stored_epochs);
         let differs = |epochs: &LeaderEpochs| self.has_recorded_epochs(epochs, self.recovery_point) == Some(false);
         let has_differed = differs(epochs);
         // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
         epochs.restrict_to(deleted_end.filter(|offset| *offset < end).unwrap_or(i64::MIN)..end);
-        if self.is_replicated && is_checksum_current && has_differed && differs(epochs) {
+        if self.is_replicated && is_comparable && has_differed && differs(epochs) {
             // A follower compares only its last epoch with the leader, which suffices only if all its files are of one time.
             let last_flushed = self.recovery_point.min(end) - 1;
             let stored_epoch = loader.epoch_rebuild.and_then(|rebuild| rebuild.stored_epoch(last_flushed));
@@ -75,5 +78,20 @@ impl Checkpointed<'_> {
             (self.lower_high_watermark)(self.log_start_offset.max(0))?;
         }
         epochs.save(loader.disk, loader.dir)
+    }
+}
+
+impl SegmentLoader<'_> {
+    /// Checks a replica's closed `segment`, whose indexes were rebuilt because they are damaged or came with another copy.
+    pub(super) fn check_rebuilt(&self, segment: &Segment, epochs: &LeaderEpochs, end: i64) -> Result<(), StorageError> {
+        if self.manifest.matches_indexes(segment) {
+            return Ok(());
+        }
+        let last = segment.header_of(self.disk, end - 1)?;
+        let Some(low) = last.filter(|last| Some(last.leader_epoch) < epochs.epoch_for_offset(last.last_offset)) else {
+            return Ok(());
+        };
+        let reason = "the segment was replaced: it has other timestamps and leader epochs than it had".to_owned();
+        Err(StorageError::Corrupt { path: segment.path().to_owned(), position: low.position, reason })
     }
 }

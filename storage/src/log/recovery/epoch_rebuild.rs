@@ -24,6 +24,10 @@ impl EpochRebuild {
         EpochRebuild { stored, confirmed_end_offset, end_offset: Cell::new(first_offset) }
     }
 
+    pub(super) fn has_stored_epochs(&self) -> bool {
+        self.stored.start_offset().is_some()
+    }
+
     pub(super) fn stored_epoch(&self, offset: i64) -> Option<i32> {
         self.stored.epoch_for_offset(offset)
     }

@@ -178,6 +178,9 @@ impl SegmentLoader<'_> {
         }
         segment.finish_index_rebuild(self.disk)?;
         self.disk.sync_dir(self.dir).map_err(StorageError::io("flush", self.dir))?;
+        if self.epoch_outliers.is_some() {
+            self.check_rebuilt(&segment, epochs, end)?;
+        }
         Ok(Arc::new(segment))
     }
 

@@ -129,9 +129,9 @@ impl PartitionLog {
             _ => BlockReader::new(disk, segment.path(), ReadMode::Cached, &Unthrottled, &is_cancelled),
         };
         let has_low_epoch = |offset| self.has_low_epoch(scrub_target, offset);
-        let starts_with_low_epoch = |offset| self.has_batch_at(offset) && has_low_epoch(offset);
+        let is_replaced = |offset| self.has_low_first_batch(scrub_target, offset) || self.lacks_max_timestamp(segment);
         let (bounds, epochs) = (scrub_target.bounds.clone(), &scrub_target.epochs);
-        let mut verifier = Verifier::new(reader, bounds, epochs, &has_low_epoch, &starts_with_low_epoch);
+        let mut verifier = Verifier::new(reader, bounds, epochs, &has_low_epoch, &is_replaced);
         if let Scope::Around(offset) = scope {
             // A missing file is for the verifier to report.
             verifier.restrict(segment.position_before(disk, offset - 1).unwrap_or(0), offset)?;
@@ -162,11 +162,24 @@ impl PartitionLog {
         }
     }
 
-    fn has_batch_at(&self, offset: i64) -> bool {
+    /// Whether even the batch that started the recorded epoch of `offset` has a lower one. That of the first epoch may have
+    /// been deleted, and that of any may have been compacted.
+    fn has_low_first_batch(&self, scrub_target: &ScrubTarget, offset: i64) -> bool {
+        let (&[(epoch, start @ 0)] | &[_, .., (epoch, start)]) = scrub_target.epochs.starting_in(0..=offset) else {
+            return false;
+        };
         let segments = self.segments();
-        let segment = segments.iter().rfind(|segment| segment.base_offset() <= offset);
-        let header = segment.and_then(|segment| segment.header_of(&*self.shared.disk, offset).ok()?);
-        header.is_some_and(|header| header.base_offset <= offset)
+        let segment = segments.iter().rfind(|segment| segment.base_offset() <= start);
+        let first = segment.and_then(|segment| segment.header_of(&*self.shared.disk, start).ok()?);
+        first.is_some_and(|first| first.base_offset <= start && first.leader_epoch < epoch)
+    }
+
+    /// Whether `segment` is closed, and its file lacks the maximum timestamp that the manifest has confirmed.
+    fn lacks_max_timestamp(&self, segment: &Segment) -> bool {
+        let is_closed = self.active_segment().0 > segment.base_offset();
+        let (timestamp, offset) = segment.max_timestamp_and_offset();
+        let header = || segment.header_of(&*self.shared.disk, offset).ok().flatten();
+        is_closed && timestamp >= 0 && header().is_some_and(|header| header.max_timestamp != timestamp)
     }
 
     /// Returns the known damage at or above the log start offset, in log order.

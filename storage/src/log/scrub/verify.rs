@@ -55,8 +55,8 @@ pub(super) struct Verifier<'a> {
     epochs: &'a LeaderEpochs,
     /// Whether the batch at an offset outside the scan has a low leader epoch; see [`Verifier::accept`].
     has_low_epoch: &'a dyn Fn(i64) -> bool,
-    /// Like `has_low_epoch`, but false if no batch has that offset.
-    starts_with_low_epoch: &'a dyn Fn(i64) -> bool,
+    /// Whether the batch at an offset, which has a low leader epoch, is known to be from before a truncation.
+    is_replaced: &'a dyn Fn(i64) -> bool,
     /// The first offset gap between batches that were accepted.
     pub(super) first_gap: Option<OffsetGap>,
     position: u64,
@@ -74,7 +74,7 @@ impl<'a> Verifier<'a> {
         bounds: SegmentBounds,
         epochs: &'a LeaderEpochs,
         has_low_epoch: &'a dyn Fn(i64) -> bool,
-        starts_with_low_epoch: &'a dyn Fn(i64) -> bool,
+        is_replaced: &'a dyn Fn(i64) -> bool,
     ) -> Verifier<'a> {
         let expected_offset = bounds.offsets.start;
         Verifier {
@@ -82,7 +82,7 @@ impl<'a> Verifier<'a> {
             bounds,
             epochs,
             has_low_epoch,
-            starts_with_low_epoch,
+            is_replaced,
             first_gap: None,
             position: 0,
             expected_offset,
@@ -189,17 +189,9 @@ impl<'a> Verifier<'a> {
             return Some(format!("a batch has base offset {start}, but must lie between {expected} and {limit}"));
         }
         let recorded = self.epochs.epoch_for_batch(&batch.offsets)?;
-        let is_wrong = batch.epoch > recorded || batch.epoch < recorded && self.is_in_replaced_epoch(batch);
+        let is_wrong = batch.epoch > recorded
+            || batch.epoch < recorded && batch.epoch >= 0 && (self.is_replaced)(batch.offsets.start);
         is_wrong.then(|| format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
-    }
-
-    /// Whether even the batch that started the recorded epoch has a lower one, as in a copy from before a truncation. The
-    /// first epoch's own batches may have been deleted.
-    fn is_in_replaced_epoch(&self, batch: &CheckedBatch) -> bool {
-        match self.epochs.starting_in(0..=batch.offsets.start) {
-            [_, .., (_, start)] => batch.epoch >= 0 && (self.starts_with_low_epoch)(*start),
-            _ => false,
-        }
     }
 
     /// Moves the scan back to the previous batch if that batch both follows an offset gap and overlaps `batch`. The
