@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::peer_poll::{PollRound, WaitReporter};
 use crate::data_dir;
 use crate::error::RaftError;
@@ -27,6 +29,9 @@ use crate::wal::WalPosition;
 
 /// How often a node without a log polls the other nodes while it decides whether to join or create a cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a node that may create a cluster alone waits for a listed address that is in use, but does not respond. It may
+/// belong to a proxy, whose node starts only after this one.
+const SILENT_PEER_WAIT: Duration = Duration::from_secs(5);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The fewest nodes behind a shared name that create a cluster. DNS may show each node only some of the others, and of up
 /// to five controllers, any two groups of this size have a node in common.
@@ -45,7 +50,7 @@ pub(super) enum BootstrapDecision {
 impl Node {
     /// Polls the other nodes until the bootstrap decision can be made.
     pub(super) async fn decide_bootstrap(&self) -> Result<BootstrapDecision, RaftError> {
-        let mut wait_reporter = WaitReporter::new(self);
+        let (mut wait_reporter, started) = (WaitReporter::new(self), Instant::now());
         loop {
             let round = self.poll_peers().await;
             for (_, error) in &round.failures {
@@ -66,6 +71,12 @@ impl Node {
             }
             if !round.responses.iter().any(|(_, info)| info.has_log) {
                 let decision = match self.initial_quorum {
+                    // A node that creates a cluster closes its connections, because its identity changes.
+                    Some(InitialQuorum::Standalone)
+                        if round.has_silent_peer() && started.elapsed() < SILENT_PEER_WAIT =>
+                    {
+                        None
+                    }
                     Some(InitialQuorum::Standalone) => self.bootstrap_alone(&round, &mut wait_reporter).await?,
                     Some(InitialQuorum::NoControllers) => {
                         let reason = "this node was formatted with --no-initial-controllers, so it only joins a cluster: \

@@ -51,6 +51,17 @@ impl PollRound {
         reports.filter(|info| info.status.as_ref().is_some_and(|status| status.is_active_controller))
     }
 
+    /// Whether a node that did not respond may be running nonetheless.
+    pub(super) fn has_silent_peer(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, TimedOut, UnexpectedEof};
+        self.failures.iter().any(|(_, error)| match error {
+            CallError::Unreachable(error) => {
+                matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | TimedOut | UnexpectedEof)
+            }
+            CallError::NoResponse(_) | CallError::HandshakeRejected(_) => true,
+        })
+    }
+
     /// Describes the nodes that did not respond.
     pub(super) fn missing(&self) -> impl Iterator<Item = String> {
         self.failures.iter().map(|(address, error)| format!("{address}: {error}"))

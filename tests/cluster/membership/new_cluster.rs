@@ -124,6 +124,21 @@ async fn listed_nodes_that_are_all_formatted_standalone_form_one_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn standalone_node_asks_again_if_a_listed_node_closes_the_connection() {
+    let mut nodes = with_servers(2, all_addresses);
+    let rival = tokio::net::TcpListener::bind(nodes.node(2).controller_address()).await.unwrap();
+    format(nodes.node(1), &["--standalone"]);
+    nodes.node(1).start();
+    for _ in 0..4 {
+        drop(tokio::time::timeout(std::time::Duration::from_secs(30), rival.accept()).await.unwrap());
+    }
+    assert!(!nodes.node(1).log().contains("bootstrapping a new cluster"));
+    // A proxy without a node behind it must not keep the cluster from starting.
+    tokio::spawn(async move { while rival.accept().await.is_ok() {} });
+    nodes.wait_until("node 1 is ready", async |nodes| nodes.nodes[&1].http_get("/readyz").map(drop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn initial_controllers_form_one_cluster_whatever_the_bootstrap_servers() {
     let mut nodes = with_servers(3, |_, node| node.controller_address());
     let ids = ["JEXY6aqzQY-32P5TStzaFg", "MvDxzVmcRsaTz33bUuRU6A", "07R5amHmR32VDA6jHkGbTA"];
