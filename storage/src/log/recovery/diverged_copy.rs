@@ -54,9 +54,9 @@ impl Checkpointed<'_> {
     ) -> Result<(), StorageError> {
         // A power loss can leave an outdated checksum, which the file then does not match.
         let is_checksum_current = self.clean || !self.has_rebooted || loader.epoch_rebuild.is_none();
-        // The recorded epochs may include one without records, and never include those of deleted records.
         // Without their file, the epochs of compacted and deleted batches cannot be rebuilt, so a difference proves nothing.
         let is_comparable = is_checksum_current && loader.epoch_rebuild.is_none_or(EpochRebuild::has_stored_epochs);
+        // The recorded epochs may include one without records, and never include those of deleted records.
         let differs = |epochs: &LeaderEpochs| self.has_recorded_epochs(epochs, self.recovery_point) == Some(false);
         let has_differed = differs(epochs);
         // The scan also assigns epochs to deleted records. Remove those, as evidence of the deletion if its checkpoint is lost.
