@@ -60,8 +60,10 @@ fn copy_from_before_a_truncation_is_not_trusted() {
         let (path, case) = (put_back(&kinds, epochs, count), format!("{kinds:?}, epochs {epochs:?}, {count} records"));
         let (dir, log) = open(path.path());
         let Ok(log) = log else {
-            // A repair replaces the log. An older snapshot or manifest may contradict even the right segment.
-            assert!(matches!(log, Err(StorageError::Corrupt { .. })) && choice != 0, "{case}: {log:?}");
+            // A repair replaces the log. The files that recorded the longer log contradict even the right segment.
+            let is_contradicted = count < 6 && kinds.iter().any(|kind| !["index", "epoch-checkpoint"].contains(kind));
+            let may_fail = kinds.contains(&".log") || is_contradicted;
+            assert!(matches!(log, Err(StorageError::Corrupt { .. })) && may_fail, "{case}: {log:?}");
             continue;
         };
         let is_doubted = dir.was_truncated(&partition(0));
@@ -104,7 +106,10 @@ fn closed_segment_from_before_a_truncation_is_never_read() {
         for start in 0..2 {
             let ((dir, log), case) = (open(path.path()), format!("{kinds:?}, deleted: {is_deleted}, start {start}"));
             dir.record_boot_id().unwrap();
-            let Ok(log) = log else { continue };
+            let Ok(log) = log else {
+                assert!(matches!(log, Err(StorageError::Corrupt { .. })), "{case}: {log:?}");
+                continue;
+            };
             assert!((DIVERGED..DIVERGED + 3).all(|offset| log.read(offset, 1, i64::MAX, true).is_err()), "{case}");
             scrub(&log);
             let damaged: Vec<_> = log.damage().into_iter().flat_map(|damage| damage.offsets).collect();
