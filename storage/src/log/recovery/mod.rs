@@ -297,6 +297,7 @@ pub(crate) fn open(
         epoch_outliers: epoch_outliers.as_ref(),
         committed_epoch_check: committed_epoch_check.as_ref(),
         confirmed_epochs_end: if are_epochs_confirmed { recovery_point } else { 0 },
+        is_replicated: checkpointed.is_replicated,
         has_rebooted,
         before_truncation,
     };

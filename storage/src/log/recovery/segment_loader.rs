@@ -41,6 +41,7 @@ pub(crate) struct SegmentLoader<'a> {
     /// Not set for an only replica, which would gain nothing and stop serving the outlier's records.
     pub(crate) epoch_outliers: Option<&'a EpochOutliers>,
     pub(crate) committed_epoch_check: Option<&'a CommittedEpochCheck<'a>>,
+    pub(crate) is_replicated: bool,
     pub(crate) has_rebooted: bool,
     pub(crate) before_truncation: &'a dyn Fn(),
 }
@@ -178,7 +179,7 @@ impl SegmentLoader<'_> {
         }
         segment.finish_index_rebuild(self.disk)?;
         self.disk.sync_dir(self.dir).map_err(StorageError::io("flush", self.dir))?;
-        if self.epoch_outliers.is_some() {
+        if self.is_replicated {
             self.check_rebuilt(&segment, epochs, end)?;
         }
         Ok(Arc::new(segment))
