@@ -80,6 +80,7 @@ impl PartitionLog {
     }
 
     /// Ends [`PartitionLog::lacks_tiered_producers`]. Without tiered storage, the batches before the first segment are gone.
+    /// Blocks on disk I/O.
     pub fn accept_producers(&self) -> Result<(), StorageError> {
         if !self.lacks_tiered_producers.swap(false, Ordering::AcqRel) {
             return Ok(());
@@ -118,12 +119,13 @@ impl PartitionLog {
         if self.active_segment().1 > 0 {
             // A snapshot needs the batches before it to be durable, and a roll provides both.
             self.roll(writer, now_ms)?;
-        } else if self.active_segment().0 == end {
-            writer.producers.save(disk, &self.dir, end, None)?;
         } else {
-            return Ok(());
+            self.ensure_dir(writer)?;
+            writer.producers.save(disk, &self.dir, end, None)?;
         }
-        remove_snapshots_except(disk, &self.dir, Some(end))
+        remove_snapshots_except(disk, &self.dir, Some(end))?;
+        // A power loss must not bring them back without the file that marks them as incomplete.
+        disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
     }
 
     fn has_moved_last_batch(&self) -> bool {

@@ -150,6 +150,27 @@ fn producers_from_the_leader_survive_a_power_loss() {
 }
 
 #[test]
+fn producers_from_the_leader_are_saved_in_a_log_without_a_segment() {
+    let disk = SimDisk::default();
+    open(&disk).1.reset_to(TIERED_END).unwrap();
+    disk.end_process();
+    for suffix in ["log", "snapshot"] {
+        disk.remove_file(Path::new(&format!("/data/{}/{TIERED_END:020}.{suffix}", partition(0)))).unwrap();
+    }
+    let (dir, log) = open(&disk);
+    assert!(log.lacks_tiered_producers());
+    log.restore_tiered_producers(TIERED_END, &leader_snapshot(), 0).unwrap();
+    log.become_leader(0).unwrap();
+    append(&log, plain_batch(1, 0, b"v")).unwrap();
+    log.flush().unwrap();
+    drop((dir, log));
+    disk.restart(&mut Rng::with_seed(0));
+    let (_dir, log) = open(&disk);
+    assert!(!log.lacks_tiered_producers());
+    assert_recognizes_retry(&log, "after a restart");
+}
+
+#[test]
 fn log_that_starts_without_producers_lacks_none() {
     let disk = SimDisk::default();
     open(&disk).1.reset_to(TIERED_END).unwrap();
