@@ -124,7 +124,12 @@ impl Partition {
         Ok(())
     }
 
-    fn become_follower(self: &Arc<Self>, leader: i32, leader_epoch: i32, guard: TruncationGuard) {
+    pub(in crate::partition) fn become_follower(
+        self: &Arc<Self>,
+        leader: i32,
+        leader_epoch: i32,
+        guard: TruncationGuard,
+    ) {
         if let Role::Follower { leader: current_leader, follower } = &mut *lock(&self.role)
             && (*current_leader, follower.leader_epoch()) == (leader, leader_epoch)
         {

@@ -276,3 +276,27 @@ impl Partition {
         log.become_leader(leader_epoch).map(drop)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use state::cluster::NO_LEADER;
+    use state::replica::TruncationGuard;
+
+    use super::*;
+    use crate::partition::fixture::Fixture;
+
+    /// An election would otherwise take the replica's evictions for a deletion that the others have missed.
+    #[test]
+    fn log_report_says_whether_the_replica_may_have_evicted_records() {
+        let fixture = Fixture::new(0);
+        let partition = &fixture.partition;
+        partition.become_follower(NO_LEADER, 1, TruncationGuard::All);
+        let reports_tiered = || partition.log_summary(1, None).unwrap().is_tiered;
+        let retention = LocalRetention { age_ms: Some(1), size_bytes: None };
+        partition.backup.update(|fields| fields.local_retention = Some(retention));
+        assert!(!reports_tiered(), "before the first upload");
+        let uploaded = PartitionBackup { is_tiered: true, ..PartitionBackup::default() };
+        partition.backup.update(|fields| fields.uploaded = Some(Arc::new(uploaded)));
+        assert!(reports_tiered());
+    }
+}
