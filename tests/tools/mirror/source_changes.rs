@@ -124,6 +124,24 @@ fn tombstone_that_the_source_has_removed_unread_stops_the_partition_for_good() {
     }
 }
 
+#[tokio::test]
+async fn deletion_that_leaves_no_room_to_abort_open_transactions_stops_the_partition() {
+    let pair = Pair::mirrored();
+    let _open = [pair.transact("one", "x").await, pair.transact("two", "y").await];
+    pair.await_copy();
+    let copied = pair.copied_values();
+    run(&pair.copy.address, "mirror pause m");
+    pair.produce("unread\n");
+    pair.produce("c\n");
+    run(&pair.source.address, "topic purge t --partition 0 --before 5");
+    run(&pair.copy.address, "mirror resume m");
+    assert_stopped(&pair, "has deleted records that the mirror had not read", &copied);
+    assert!(copied.starts_with("a b"), "{copied}");
+    run(&pair.copy.address, "topic delete t");
+    pair.await_copy();
+    assert_eq!(pair.copied_values(), "c");
+}
+
 #[test]
 fn copy_keeps_the_records_of_a_source_that_has_lost_its_whole_log() {
     let mut pair = Pair::mirrored();
