@@ -144,7 +144,9 @@ async fn apply_remedies(world: &World, status: &MirrorStatus) -> Result<(), Clie
         let found: Vec<_> = topic.partitions.iter().filter_map(|partition| partition.problem.clone()).collect();
         // Any other problem must pass by itself, because the source never loses a committed record.
         let causes = ["has compacted records that the mirror had not read", "has deleted or lost all offsets"];
-        if found.iter().any(|problem| causes.iter().any(|cause| problem.contains(cause))) {
+        if found.iter().any(|problem| causes.iter().any(|cause| problem.contains(cause)))
+            || topic.partitions.iter().any(|partition| cannot_abort_in_gap(world, &topic.name, partition))
+        {
             world.mirror.kept_ends.borrow_mut().retain(|partition, _| *partition.topic != *topic.name);
             let _ = command(world, &format!("topic delete {}", topic.name)).await;
         }
@@ -154,6 +156,14 @@ async fn apply_remedies(world: &World, status: &MirrorStatus) -> Result<(), Clie
     let is_complete = world.plan.topics.iter().all(|name| status.topics.iter().any(|topic| topic.name == *name));
     let is_settled = status.topics.iter().all(|topic| matches!(topic.state, State::Mirroring | State::Promoted));
     require(is_complete && is_settled && problems.is_empty(), format!("{problems:?}"))
+}
+
+/// Whether the copy has stopped because the source has deleted fewer unread offsets than its open transactions need for markers.
+fn cannot_abort_in_gap(world: &World, topic: &str, status: &PartitionStatus) -> bool {
+    let (Some(end_offset), Some(problem)) = (status.end_offset, &status.problem) else { return false };
+    problem.contains("has deleted records that the mirror had not read")
+        && status.open_transactions.len() > 1
+        && world.ledger().may_be_deleted(&TopicPartition::new(topic, status.partition), end_offset)
 }
 
 async fn check(world: &World, cluster: &Cluster, status: &MirrorStatus) -> Result<(), ClientError> {
