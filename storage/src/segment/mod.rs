@@ -536,4 +536,11 @@ impl Segment {
     pub(crate) fn max_timestamp_and_offset(&self) -> (i64, i64) {
         (self.max_timestamp(), self.offset_of_max_timestamp.load(Ordering::Acquire))
     }
+
+    /// Whether the batch that should have the maximum timestamp has another one. False if it cannot be read.
+    pub(crate) fn lacks_max_timestamp(&self, disk: &dyn Disk) -> bool {
+        let (timestamp, offset) = self.max_timestamp_and_offset();
+        let header = || self.header_of(disk, offset).ok().flatten();
+        timestamp >= 0 && header().is_some_and(|header| header.max_timestamp != timestamp)
+    }
 }

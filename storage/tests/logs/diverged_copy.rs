@@ -1,4 +1,4 @@
-//! Files from before a truncation or a reset do not pass for those that replaced them.
+//! Files from before a truncation or a reset, or from another topic, do not pass for those that replaced them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -116,6 +116,62 @@ fn closed_segment_from_before_a_truncation_is_never_read() {
             assert_eq!(damaged, [DIVERGED, DIVERGED + 1, DIVERGED + 2], "{case}");
         }
     }
+}
+
+/// A log with a closed segment of two records that have `timestamp`, and an active one.
+fn rolled_log(timestamp: i64) -> tempfile::TempDir {
+    let path = tempdir();
+    change(path.path(), |log| {
+        log.become_leader(0).unwrap();
+        let append = || log.append_as_leader(plain_batch(2, timestamp, b"v"), 0, AppendOrigin::Client, 7).unwrap();
+        append();
+        log.roll_if_not_empty(7).unwrap();
+        append();
+    });
+    path
+}
+
+fn copy_files(from: &Path, to: &Path, kinds: &[&str]) {
+    for file in files_of(from, kinds) {
+        fs::write(to.join(file.strip_prefix(from).unwrap()), fs::read(&file).unwrap()).unwrap();
+    }
+}
+
+#[test]
+fn closed_segment_of_another_topic_is_not_opened() {
+    for kinds in [&["000.log"][..], &["000.log", "000.index", "000.timeindex"]] {
+        let (other, path) = (rolled_log(1), rolled_log(5));
+        copy_files(other.path(), path.path(), kinds);
+        for start in 0..2 {
+            let log = open(path.path()).1;
+            assert!(matches!(log, Err(StorageError::Corrupt { .. })), "{kinds:?}, start {start}: {log:?}");
+        }
+    }
+}
+
+#[test]
+fn scrubber_finds_the_segments_of_another_topic() {
+    let (other, path) = (rolled_log(1), rolled_log(5));
+    let (_dir, log) = open(path.path());
+    let log = log.unwrap();
+    log.set_high_watermark(4);
+    assert_eq!(scrub(&log).len(), 0);
+    copy_files(other.path(), path.path(), &[".log"]);
+    assert_eq!(scrub(&log).into_iter().map(|damage| damage.offsets).collect::<Vec<_>>(), [0..2, 2..4]);
+}
+
+#[test]
+fn wrong_offset_in_a_time_index_is_not_taken_for_another_segment() {
+    let path = tempdir();
+    write(path.path(), 0, 1, 1);
+    write(path.path(), 1, 2, 1);
+    change(path.path(), |log| log.roll_if_not_empty(7).unwrap());
+    let file = files_of(path.path(), &["000.timeindex"]).remove(0);
+    let mut entries = fs::read(&file).unwrap();
+    *entries.last_mut().unwrap() ^= 1;
+    fs::write(&file, entries).unwrap();
+    let (_dir, log) = open(path.path());
+    assert_eq!(log.unwrap().offset_of_max_timestamp().unwrap(), Some((1, 2)));
 }
 
 #[test]

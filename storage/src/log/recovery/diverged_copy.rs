@@ -1,6 +1,7 @@
-//! Notices that a replica's files were replaced by a copy from before a truncation.
+//! Notices that a replica's files were replaced by a copy from before a truncation, or from another topic.
 //!
-//! Such a copy can be as long as the log that it replaces, so no offset or size shows the loss. Its leader epochs do.
+//! Such a copy can be as long as the log that it replaces, so no offset or size shows the loss. Its leader epochs or its
+//! timestamps do.
 
 use std::sync::Arc;
 
@@ -82,16 +83,31 @@ impl Checkpointed<'_> {
 }
 
 impl SegmentLoader<'_> {
-    /// Checks a replica's closed `segment`, whose indexes were rebuilt because they are damaged or came with another copy.
-    pub(super) fn check_rebuilt(&self, segment: &Segment, epochs: &LeaderEpochs, end: i64) -> Result<(), StorageError> {
+    /// Whether a replica's closed `segment` lacks the maximum timestamp that its indexes name. Only a rebuild tells that from
+    /// damage to an index.
+    pub(super) fn may_be_replaced(&self, segment: &Segment) -> bool {
+        self.is_replicated && segment.lacks_max_timestamp(self.disk)
+    }
+
+    /// Checks a replica's closed `segment`, whose indexes were rebuilt because they are damaged or belong to another copy. If
+    /// the rebuild `is_exact`, only other records explain a difference from the manifest.
+    pub(super) fn check_rebuilt(
+        &self,
+        segment: &Segment,
+        epochs: &LeaderEpochs,
+        end: i64,
+        is_exact: bool,
+    ) -> Result<(), StorageError> {
         if self.manifest.matches_indexes(segment) {
             return Ok(());
         }
         let last = segment.header_of(self.disk, end - 1)?;
-        let Some(low) = last.filter(|last| Some(last.leader_epoch) < epochs.epoch_for_offset(last.last_offset)) else {
+        let has_low_epoch =
+            last.is_some_and(|last| Some(last.leader_epoch) < epochs.epoch_for_offset(last.last_offset));
+        if !is_exact && !has_low_epoch {
             return Ok(());
-        };
-        let reason = "the segment was replaced: it has other timestamps and leader epochs than it had".to_owned();
-        Err(StorageError::Corrupt { path: segment.path().to_owned(), position: low.position, reason })
+        }
+        let reason = "the segment was replaced: it has other timestamps than it had".to_owned();
+        Err(StorageError::Corrupt { path: segment.path().to_owned(), position: 0, reason })
     }
 }

@@ -71,6 +71,7 @@ struct SegmentScan {
     scan_end: ScanEnd,
     /// Whether the scan found abort markers without indexing them. If so, the transaction index must be rebuilt.
     has_aborts: bool,
+    has_empty_batches: bool,
 }
 
 /// Writes verified batches over themselves, so that the next flush includes them even if a failed fsync left their pages
@@ -108,10 +109,11 @@ impl SegmentLoader<'_> {
         let segment = Segment::new(self.dir, base, length, self.now_ms);
         segment.touch(modified_ms);
         if segment.load_indexes(self.disk, self.next_base)? && self.manifest.matches_indexes(&segment) {
-            if self.next_base.is_some() {
-                return Ok(Some((Arc::new(segment), base)));
-            }
-            if let Some(end) = self.check_tail(&segment, length)? {
+            let end = match self.next_base {
+                Some(_) => (!self.may_be_replaced(&segment)).then_some(base),
+                None => self.check_tail(&segment, length)?,
+            };
+            if let Some(end) = end {
                 return Ok(Some((Arc::new(segment), end)));
             }
         }
@@ -180,7 +182,9 @@ impl SegmentLoader<'_> {
         segment.finish_index_rebuild(self.disk)?;
         self.disk.sync_dir(self.dir).map_err(StorageError::io("flush", self.dir))?;
         if self.is_replicated {
-            self.check_rebuilt(&segment, epochs, end)?;
+            // Aborted transactions depend on earlier segments, and Kafka indexes the timestamp of an empty batch.
+            let is_exact = !scanned.has_aborts && !scanned.has_empty_batches;
+            self.check_rebuilt(&segment, epochs, end, is_exact)?;
         }
         Ok(Arc::new(segment))
     }
@@ -282,7 +286,7 @@ impl SegmentLoader<'_> {
         mut producers: Option<&mut ProducerStates>,
     ) -> Result<SegmentScan, StorageError> {
         let file = segment.file(self.disk)?;
-        let (mut end, mut has_aborts) = (start, false);
+        let (mut end, mut has_aborts, mut has_empty_batches) = (start, false, false);
         let mut rewriter = PageRewriter::default();
         let scan_end = scan(&*file, segment.path(), segment.size()..length, true, |batch, position| {
             if batch.base_offset() < end || batch.last_offset() < batch.base_offset() {
@@ -314,6 +318,7 @@ impl SegmentLoader<'_> {
                 Some(_) => epochs.assign_if_newer(epoch, batch.base_offset()),
                 None => epochs.assign_after_gap(previous_end, epoch, batch.base_offset()),
             };
+            has_empty_batches |= batch.record_count() == 0;
             segment.publish(self.disk, BatchSummary::from_batch(batch), self.config.index_interval_bytes);
             match &mut producers {
                 Some(producers) => self.apply_to_producers(segment, producers, batch),
@@ -322,7 +327,7 @@ impl SegmentLoader<'_> {
             Ok(())
         })?;
         rewriter.finish().map_err(StorageError::io("write", segment.path()))?;
-        Ok(SegmentScan { end, scan_end, has_aborts })
+        Ok(SegmentScan { end, scan_end, has_aborts, has_empty_batches })
     }
 
     /// Checks that the bytes from `position` on can be a torn write, and keeps a copy of them.

@@ -9,12 +9,13 @@ mod suspects;
 mod verify;
 
 use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
-use super::PartitionLog;
 use super::cleaner::Throttler;
 use super::offset_gaps::OffsetGap;
 use super::writer_role::WriterRole;
+use super::{ALL_COMMITTED, PartitionLog};
 use crate::error::StorageError;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::mutex::lock;
@@ -129,7 +130,9 @@ impl PartitionLog {
             _ => BlockReader::new(disk, segment.path(), ReadMode::Cached, &Unthrottled, &is_cancelled),
         };
         let has_low_epoch = |offset| self.has_low_epoch(scrub_target, offset);
-        let is_replaced = |offset| self.has_low_first_batch(scrub_target, offset) || self.lacks_max_timestamp(segment);
+        let is_closed = self.active_segment().0 > segment.base_offset();
+        let is_replaced =
+            |offset| self.has_low_first_batch(scrub_target, offset) || is_closed && segment.lacks_max_timestamp(disk);
         let (bounds, epochs) = (scrub_target.bounds.clone(), &scrub_target.epochs);
         let mut verifier = Verifier::new(reader, bounds, epochs, &has_low_epoch, &is_replaced);
         if let Scope::Around(offset) = scope {
@@ -174,14 +177,6 @@ impl PartitionLog {
         first.is_some_and(|first| first.base_offset <= start && first.leader_epoch < epoch)
     }
 
-    /// Whether `segment` is closed, and its file lacks the maximum timestamp that the manifest has confirmed.
-    fn lacks_max_timestamp(&self, segment: &Segment) -> bool {
-        let is_closed = self.active_segment().0 > segment.base_offset();
-        let (timestamp, offset) = segment.max_timestamp_and_offset();
-        let header = || segment.header_of(&*self.shared.disk, offset).ok().flatten();
-        is_closed && timestamp >= 0 && header().is_some_and(|header| header.max_timestamp != timestamp)
-    }
-
     /// Returns the known damage at or above the log start offset, in log order.
     pub fn damage(&self) -> Vec<Damage> {
         let (segments, start) = (self.segments(), self.log_start_offset());
@@ -198,7 +193,11 @@ impl PartitionLog {
         let segment = Arc::clone(&segments[index]);
         let end = segments.get(index + 1).map_or(self.log_end_offset(), |next| next.base_offset());
         let may_end_early = self.may_end_early(&segment, end);
-        let bounds = SegmentBounds { bytes: segment.size(), offsets: segment.base_offset()..end, may_end_early };
+        // An only replica would stop serving the segment, although its index may be what is wrong.
+        let is_replicated = self.high_watermark.load(Ordering::Acquire) != ALL_COMMITTED;
+        let max_timestamp = Some(segment.max_timestamp()).filter(|timestamp| is_replicated && *timestamp >= 0);
+        let offsets = segment.base_offset()..end;
+        let bounds = SegmentBounds { bytes: segment.size(), offsets, may_end_early, max_timestamp };
         let (epochs, role) = (lock(&self.epochs).clone(), writer.role);
         Some(ScrubTarget { truncations: segment.truncations(), segment, bounds, epochs, role })
     }

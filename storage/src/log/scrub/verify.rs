@@ -26,6 +26,8 @@ pub(super) struct SegmentBounds {
     pub(super) offsets: Range<i64>,
     /// Whether the batches may end before `offsets` does, for example because compaction removed the last ones.
     pub(super) may_end_early: bool,
+    /// A timestamp that one of the batches must have. The scan clears it once it is found, or may be in a part that is skipped.
+    pub(super) max_timestamp: Option<i64>,
 }
 
 /// A batch whose CRC is valid.
@@ -96,7 +98,7 @@ impl<'a> Verifier<'a> {
     /// suggests. It is ignored unless an intact batch is there, so that a corrupt index is not reported as damaged
     /// records.
     pub(super) fn restrict(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
-        self.last_offset = offset;
+        (self.last_offset, self.bounds.max_timestamp) = (offset, None);
         match self.check_batch_at(position) {
             Ok(Ok(batch)) if position > 0 && (self.expected_offset..offset).contains(&batch.offsets.start) => {
                 (self.position, self.expected_offset) = (position, batch.offsets.start);
@@ -146,6 +148,11 @@ impl<'a> Verifier<'a> {
         {
             return Ok(Some(self.low_epoch_damage(last)));
         }
+        if self.bounds.max_timestamp.take().is_some() {
+            let reason = "the segment was replaced: it has other timestamps than it had".to_owned();
+            self.expected_offset = self.bounds.offsets.end;
+            return Ok(Some(self.damage(0..self.bounds.bytes, self.bounds.offsets.clone(), reason)));
+        }
         let missing = self.expected_offset..self.bounds.offsets.end;
         if missing.is_empty() || self.bounds.may_end_early {
             return Ok(None);
@@ -168,6 +175,7 @@ impl<'a> Verifier<'a> {
         };
         let (bytes, offsets) = (position..position + size as u64, header.base_offset()..header.next_offset());
         let (epoch, stored_crc) = (header.partition_leader_epoch(), header.crc());
+        self.bounds.max_timestamp.take_if(|timestamp| *timestamp == header.max_timestamp());
         let (mut crc, mut at) = (0, position + CRC_START_POSITION);
         while at < bytes.end {
             let block = self.reader.bytes(at..self.bounds.bytes, 1)?;
@@ -239,6 +247,7 @@ impl<'a> Verifier<'a> {
     /// Returns the damage from the current position to the first intact batch after position `last_damaged`, where the
     /// scan continues.
     fn skip_damage(&mut self, last_damaged: u64, reason: String) -> Result<Damage, Interrupt> {
+        self.bounds.max_timestamp = None;
         let unreadable = self.reader.unreadable.clone();
         let (end, end_offset) = match self.find_intact(last_damaged + 1)? {
             Some(batch) => (batch.bytes.start, batch.offsets.start),
