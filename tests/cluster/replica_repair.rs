@@ -143,6 +143,18 @@ async fn damaged_replicas_are_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn finished_repair_casts_no_doubt_on_the_next_start() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    produce(&nodes, 1).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    nodes.stop(1);
+    fs::remove_file(&segments(&nodes, 1)[0]).unwrap();
+    nodes.restart_all();
+    nodes.up[&1].await_line(&["replica repaired"]);
+    assert!(!nodes.data_dirs()[&1].join(".unreported-truncation").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_removed_under_a_running_leader_is_fetched_again() {
     let nodes = start_with_partition(&[1, 2, 3]).await;
     let records = produce(&nodes, RECORDS).await;

@@ -47,8 +47,14 @@ impl Truncations {
         let was_overdue = std::mem::replace(&mut self.is_checkpoint_overdue, is_overdue);
         if is_overdue {
             create_marker(disk, dir);
-        } else if was_overdue
-            && self.is_empty()
+        } else if was_overdue {
+            self.remove_unneeded_marker(disk, dir);
+        }
+    }
+
+    fn remove_unneeded_marker(&self, disk: &dyn Disk, dir: &Path) {
+        if self.is_empty()
+            && !self.is_checkpoint_overdue
             && let Err(error) = remove_if_exists(disk, &dir.join(MARKER_FILE))
         {
             debug!(%error, "cannot remove {MARKER_FILE}");
@@ -72,6 +78,14 @@ impl LogDir {
     pub fn was_truncated(&self, partition: &TopicPartition) -> bool {
         let truncations = lock(&self.truncations);
         truncations.affects_all || truncations.logs.contains(partition)
+    }
+
+    /// Call this once the cluster knows that the partition's log has lost records. The next start would otherwise distrust all logs.
+    pub fn forget_truncation(&self, partition: &TopicPartition) {
+        let mut truncations = lock(&self.truncations);
+        if truncations.logs.remove(partition) {
+            truncations.remove_unneeded_marker(&*self.shared.disk, &self.path);
+        }
     }
 
     /// Call this once the cluster knows of all logs for which [`LogDir::was_truncated`] is true.

@@ -155,7 +155,9 @@ impl Partitions {
         // If the log only lost its tail, prepare it to open with its remaining records. That reads the last segment,
         // which is slow, so do it before `reopen` takes the lock that leadership changes need.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
-        match self.reopen(log_dir, key, stage) {
+        let reopened = self.reopen(log_dir, key, stage);
+        log_dir.forget_truncation(&name);
+        match reopened {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
                 self.replication_queues().notify_leaders_changed();

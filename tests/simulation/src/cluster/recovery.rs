@@ -69,6 +69,7 @@ pub(super) async fn heal_and_check(world: &World) {
     }
     persist(world, "doctor", async || check_doctor(world).await).await;
     persist(world, "reading all data", async || check_data(world).await).await;
+    persist(world, "forgetting reported losses", async || check_no_doubt_is_left(world)).await;
     check_setting(world).await;
     mirror::heal_and_check(world).await;
     drill::check_restored_topics(world).await;
@@ -208,6 +209,14 @@ pub(super) async fn check_health(world: &World) -> Result<(), ClientError> {
         require(cluster.broker_ids().contains(&node.id.into()), format!("node {}", node.id))?;
     }
     Producer::idempotent(&cluster, Codec::None).await.map(drop)
+}
+
+/// With this marker, a node's next start would distrust all its logs.
+fn check_no_doubt_is_left(world: &World) -> Result<(), ClientError> {
+    world.nodes().iter().try_for_each(|node| {
+        let marker = node.paths(&world.plan).into_iter().find(|path| path.ends_with(".unreported-truncation"));
+        require(marker.is_none(), format!("node {} with {marker:?}", node.id))
+    })
 }
 
 async fn check_data(world: &World) -> Result<(), ClientError> {
