@@ -173,11 +173,12 @@ mod tests {
 
     /// Shuts a runtime down under a task that blocks until then, and next sets a timer.
     fn outlive_runtime() {
-        let (runtime, (blocked, is_blocked)) = (tokio::runtime::Runtime::new().unwrap(), mpsc::channel());
-        let (alive, shut_down) = mpsc::channel::<()>();
-        runtime.spawn(async move { (std::future::pending::<()>().await, alive) });
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build().unwrap();
+        let ((blocked, is_blocked), (alive, shut_down)) = (mpsc::channel(), mpsc::channel::<()>());
         runtime.spawn(async move {
-            block_in_place(|| (blocked.send(()), shut_down.recv())).0.unwrap();
+            // This runs once another thread has taken over the only worker. A task that kept it would hold up the shutdown.
+            let report = async move { (blocked.send(()), std::future::pending::<()>().await, alive) };
+            block_in_place(|| (drop(tokio::spawn(report)), shut_down.recv())).1.unwrap_err();
             // The timers are shut down a moment after the other tasks.
             for _ in 0..1000 {
                 let _ = pin!(sleep(Duration::from_secs(60))).poll(&mut Context::from_waker(Waker::noop()));
