@@ -16,7 +16,7 @@ use crate::config::check_unprotected;
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
 use crate::error::storage_error_code;
-use crate::partition::{LocalDir, Partition, Trim};
+use crate::partition::{AwaitedFollower, LocalDir, Partition, Trim};
 
 /// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
@@ -77,12 +77,15 @@ fn check_topic(context: &Context, topic: &str) -> Result<(), ErrorCode> {
 }
 
 /// The followers that are alive, or that could return and lead without hearing of the deletion.
-fn awaited_followers(context: &Context, partition: &Partition) -> Vec<i32> {
+fn awaited_followers(context: &Context, partition: &Partition) -> Vec<AwaitedFollower> {
     let image = context.broker.image();
     let (topic_id, index) = partition.key();
     let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return Vec::new() };
-    let is_awaited = |id: &i32| image.is_alive(*id) || state.electable_replicas().any(|electable| electable == *id);
-    state.replicas.iter().copied().filter(|id| *id != context.broker.node_id()).filter(is_awaited).collect()
+    let followers = state.replicas.iter().copied().filter(|id| *id != context.broker.node_id());
+    followers
+        .map(|id| AwaitedFollower { id, is_electable: state.electable_replicas().any(|electable| electable == id) })
+        .filter(|follower| follower.is_electable || image.is_alive(follower.id))
+        .collect()
 }
 
 /// Checkpoints the new start offsets before responding, so that deleted records do not reappear after a crash.

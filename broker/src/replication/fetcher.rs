@@ -527,7 +527,7 @@ impl ReplicaFetcher {
         }
         match (has_records_response, is_position_unchanged) {
             // Only another response makes the follower try again to save its log start offset.
-            (_, true) if partition.withholds_log_start() => self.back_off(key),
+            (_, true) if partition.has_unsaved_log_start() => self.back_off(key),
             (true, true) => followed.errors = FetchFailures::default(),
             (true, false) => {
                 followed.errors = FetchFailures::default();

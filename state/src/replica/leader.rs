@@ -256,6 +256,11 @@ impl PartitionLeader {
         follower.into_iter().for_each(|follower| follower.log_start = Some(log_start));
     }
 
+    /// Whether the replica is in the ISR, or in a proposal that the controller may have accepted.
+    pub fn may_be_in_isr(&self, broker_id: i32) -> bool {
+        self.assignment.isr.contains(&broker_id) || self.isr_request.may_include(broker_id)
+    }
+
     /// Each replica of a tiered partition evicts for itself, so their log start offsets need not match.
     pub fn set_tiered(&mut self, is_tiered: bool) {
         self.is_tiered = is_tiered;
@@ -384,9 +389,7 @@ impl PartitionLeader {
         }
         let since_ms = now_ms.saturating_sub(self.config.max_lag_ms);
         let is_waited_for = |follower: &&FollowerProgress| {
-            let id = follower.replica.incarnation.broker_id;
-            self.assignment.isr.contains(&id)
-                || self.isr_request.may_include(id)
+            self.may_be_in_isr(follower.replica.incarnation.broker_id)
                 // Also wait for a caught-up follower outside the ISR. Otherwise the high watermark could stay ahead of
                 // that follower forever, and it could never join the ISR.
                 || (follower.is_eligible(since_ms) && follower.is_caught_up(self.log.end, since_ms))

@@ -12,7 +12,7 @@ use state::replica::{FollowerFetch, FollowerStep, LeaderResponse, PartitionFollo
 use storage::{AppendError, StorageError};
 use tracing::{error, info, warn};
 
-use super::log_start::save_log_starts;
+use super::log_start::{UNSAVED_LOG_START, save_log_starts};
 use super::role::Role;
 use crate::clock::stamp_ms;
 use crate::disk_pool::{self, InlineWritePermit, WriterClass};
@@ -24,7 +24,7 @@ use crate::partition::{DurabilityResult, Partition};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FetchPosition {
     pub(crate) fetch: FollowerFetch,
-    /// The follower's log start offset, or 0 while it must not confirm that.
+    /// The follower's log start offset, or [`UNSAVED_LOG_START`].
     pub(crate) log_start: i64,
 }
 
@@ -114,7 +114,7 @@ impl Partition {
             return None;
         }
         let log = self.log_range(self.log().last_epoch());
-        let log_start = if self.withholds_log_start() { 0 } else { log.start };
+        let log_start = if self.has_unsaved_log_start() { UNSAVED_LOG_START } else { log.start };
         Some(FetchPosition { fetch: follower.fetch(replica, log), log_start })
     }
 

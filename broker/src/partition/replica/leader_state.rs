@@ -9,6 +9,7 @@ use state::replica::{Assignment, LogRange, PartitionLeader};
 use tokio::sync::{Notify, oneshot};
 
 use super::implausible_tail::TailRepair;
+use super::log_start::{AwaitedFollower, UNSAVED_LOG_START};
 use crate::partition::DurabilityResult;
 
 /// A request waiting for records to be committed.
@@ -170,10 +171,14 @@ impl LeaderState {
         self.leader.followers_reaching(offset).filter(starts_before).collect()
     }
 
-    /// The lowest log start offset among the leader and `followers`.
-    pub(super) fn low_watermark(&self, followers: &[i32]) -> i64 {
-        let follower_log_starts = followers.iter().map(|id| self.follower_log_starts.get(id).copied().unwrap_or(0));
-        follower_log_starts.fold(self.log.start, i64::min)
+    /// The lowest log start offset among the leader and `followers`. One that cannot save its own counts only if it may be
+    /// elected, because its disk may be full, and deleting records is the remedy for that.
+    pub(super) fn low_watermark(&self, followers: &[AwaitedFollower]) -> i64 {
+        let log_start = |&AwaitedFollower { id, is_electable }: &AwaitedFollower| {
+            let log_start = self.follower_log_starts.get(&id).copied().unwrap_or(0);
+            (log_start != UNSAVED_LOG_START || is_electable || self.leader.may_be_in_isr(id)).then_some(log_start)
+        };
+        followers.iter().filter_map(log_start).fold(self.log.start, i64::min)
     }
 
     pub(super) fn log_start_changed(&self) -> Arc<Notify> {

@@ -6,6 +6,7 @@
 //! the first of them that has it. A replica that was in sync but has lost its checkpoint adopts an offset only if two others have
 //! it, or one and its own leader epochs, so that what one trimmed on its own does not spread.
 
+use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -17,12 +18,22 @@ use crate::memory::blocking;
 use crate::mutex::lock;
 use crate::partition::{FetchedPartition, Partition, Trim};
 
+/// What a follower reports instead of a log start offset that it has not saved. It then neither confirms a deletion nor joins
+/// the ISR.
+pub(super) const UNSAVED_LOG_START: i64 = -1;
+
+/// A follower for which DeleteRecords waits.
+#[derive(Clone, Copy)]
+pub(crate) struct AwaitedFollower {
+    pub(crate) id: i32,
+    /// Whether it could be elected while the other replicas are down.
+    pub(crate) is_electable: bool,
+}
+
 #[derive(Default)]
 pub(in crate::partition) struct LogStartState {
     /// Whether this follower has advanced its log start offset without saving it.
     is_unsaved: AtomicBool,
-    /// Whether this follower could be elected while the other replicas are down.
-    is_electable: AtomicBool,
     missed: Mutex<Option<MissedDeletions>>,
 }
 
@@ -49,10 +60,13 @@ pub(super) fn save_log_starts(responses: &mut [FetchedPartition]) {
             Ok(()) => {
                 in_dir.iter().for_each(|saved| saved.partition.log_start.is_unsaved.store(false, Ordering::Release))
             }
-            // One failure is enough to report, and the next response saves the others too.
+            // Each of them must fail, so that it leaves the ISR and no longer holds up the deletion.
             Err(error) => {
-                if let Some(failed) = in_dir.into_iter().next() {
-                    failed.result = Some(Err(error.into()));
+                let kind = if error.is_disk_full() { ErrorKind::StorageFull } else { ErrorKind::Other };
+                for failed in in_dir {
+                    let (path, source) = (dir.log_dir.path().to_owned(), io::Error::new(kind, error.to_string()));
+                    failed.result =
+                        Some(Err(StorageError::Io { operation: "save a deletion in", path, source }.into()));
                 }
             }
         }
@@ -66,21 +80,14 @@ impl Partition {
         Ok(self.trim_to(offset, Trim::PeerStart(leader_start)).map(drop)?)
     }
 
-    pub(super) fn has_unsaved_log_start(&self) -> bool {
+    pub(crate) fn has_unsaved_log_start(&self) -> bool {
         self.log_start.is_unsaved.load(Ordering::Acquire)
-    }
-
-    /// Whether the leader must not acknowledge a deletion on this follower's word yet. One that is not electable does not hold
-    /// it up, because its disk may be full, and deleting records is the remedy for that.
-    pub(crate) fn withholds_log_start(&self) -> bool {
-        self.has_unsaved_log_start() && self.log_start.is_electable.load(Ordering::Acquire)
     }
 
     /// Notes whether this replica, which does not lead in `state`, may have missed a deletion.
     pub(super) fn note_missed_deletions(&self, state: &PartitionState) {
         let informed: Vec<i32> = state.electable_replicas().collect();
         let is_electable = informed.contains(&self.shared.replication_queues.node_id);
-        self.log_start.is_electable.store(is_electable, Ordering::Release);
         let mut missed = lock(&self.log_start.missed);
         if state.leader == NO_LEADER {
             let (witnesses_needed, leader_epoch) = (if is_electable { 2 } else { 1 }, state.leader_epoch);

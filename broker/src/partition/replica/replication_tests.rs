@@ -323,6 +323,43 @@ async fn deposed_leader_rejoins_if_the_new_log_starts_inside_a_batch() {
     assert_eq!(brokers.values(1).pop(), Some((1, "b".to_owned())));
 }
 
+fn followers(are_electable: bool) -> Vec<AwaitedFollower> {
+    [2, 3].map(|id| AwaitedFollower { id, is_electable: are_electable }).into()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_cannot_save_a_deletion_holds_it_up_or_stays_out_of_the_isr() {
+    let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+    for value in ["a", "b"] {
+        assert_eq!(append_and_replicate(&mut brokers, 1, value).await, Ok(()));
+    }
+    brokers.replicate_until_converged().await;
+    let (leader, full, replica) = (brokers.partition(1), brokers.partition(3), brokers.nodes[&3].incarnation);
+    leader.delete_records(1, Trim::Request).unwrap();
+    brokers.fetch(2).await;
+    brokers.fetch(2).await;
+    full.follow_log_start(1, 1).unwrap();
+    let fetch_without_saving = || {
+        let position = full.next_fetch(1, replica).unwrap();
+        assert_eq!(leader.on_follower_fetch(&position.fetch, position.log_start), FetchDecision::Read);
+        position.log_start
+    };
+    let is_deleted = async |are_electable| {
+        timeout(std::time::Duration::ZERO, leader.await_low_watermark(1, || followers(are_electable))).await.is_ok()
+    };
+    fetch_without_saving();
+    assert!(!is_deleted(false).await, "the leader knows that it is in the ISR");
+
+    let partitions = vec![PartitionId { topic_id: brokers.topic_id, partition: 0 }];
+    assert_eq!(brokers.apply(&Command::GiveUpPartitions { replica, partitions }), [Ok(())]);
+    assert!(fetch_without_saving() < 1);
+    brokers.process_isr_proposals();
+    assert_eq!(brokers.state().isr, [1, 2]);
+    assert_eq!((is_deleted(false).await, is_deleted(true).await), (true, false));
+    brokers.fetch(3).await;
+    assert_eq!(fetch_without_saving(), 1);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_deletion_succeeds_only_if_the_followers_delete_before_leadership_moves() {
     let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
@@ -333,10 +370,10 @@ async fn record_deletion_succeeds_only_if_the_followers_delete_before_leadership
     assert_eq!(leader.delete_records(1, Trim::Request).unwrap(), 1);
     brokers.replicate_until_converged().await;
     brokers.replicate_until_converged().await;
-    assert_eq!(timeout(DEADLINE, leader.await_low_watermark(1, || vec![2, 3])).await.unwrap(), Ok(1));
+    assert_eq!(timeout(DEADLINE, leader.await_low_watermark(1, || followers(true))).await.unwrap(), Ok(1));
 
     assert_eq!(leader.delete_records(2, Trim::Request).unwrap(), 2);
-    let mut deleted = std::pin::pin!(leader.await_low_watermark(2, || vec![2, 3]));
+    let mut deleted = std::pin::pin!(leader.await_low_watermark(2, || followers(true)));
     assert!(timeout(std::time::Duration::ZERO, &mut deleted).await.is_err(), "the followers still have the record");
     let old_leader = brokers.nodes[&1].incarnation;
     brokers.apply(&Command::FenceBroker(old_leader));

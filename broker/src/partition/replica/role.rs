@@ -16,7 +16,7 @@ use storage::StorageError;
 use super::leader_state::{CommitWaiter, CompletedWaiter, LeaderState, NewlyReadable};
 use crate::mutex::lock;
 use crate::partition::append::LeaderAppend;
-use crate::partition::{ChangeFeed, Partition, Trim};
+use crate::partition::{AwaitedFollower, ChangeFeed, Partition, Trim};
 
 /// This broker's role for a partition.
 pub(in crate::partition) enum Role {
@@ -416,7 +416,7 @@ impl Partition {
     pub(crate) async fn await_low_watermark(
         &self,
         start: i64,
-        awaited_followers: impl Fn() -> Vec<i32>,
+        awaited_followers: impl Fn() -> Vec<AwaitedFollower>,
     ) -> Result<i64, ErrorCode> {
         loop {
             let followers = awaited_followers();
