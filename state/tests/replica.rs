@@ -197,7 +197,8 @@ fn follower_joins_the_isr_only_after_reaching_the_epoch_start() {
 
 #[test]
 fn follower_joins_the_isr_only_after_deleting_what_the_leader_has_deleted() {
-    for (log_start, is_tiered, isr) in [(2, false, &[][..]), (3, false, &[1, 2, 3]), (2, true, &[1, 2, 3])] {
+    let cases = [(2, false, &[][..]), (3, false, &[1, 2, 3]), (2, true, &[1, 2, 3]), (-1, true, &[])];
+    for (log_start, is_tiered, isr) in cases {
         let mut leader = leader(&[1, 2]);
         send_fetch(&mut leader, 1, 3, 10);
         leader.on_follower_log_start(3, log_start);

@@ -250,7 +250,7 @@ impl PartitionLeader {
     }
 
     /// Records the log start offset of an accepted fetch. A follower joins the ISR only once that has reached the leader's,
-    /// or its election would bring deleted records back.
+    /// or its election would bring deleted records back. It is negative while the follower cannot save it.
     pub fn on_follower_log_start(&mut self, broker_id: i32, log_start: i64) {
         let follower = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == broker_id);
         follower.into_iter().for_each(|follower| follower.log_start = Some(log_start));
@@ -261,7 +261,7 @@ impl PartitionLeader {
         self.assignment.isr.contains(&broker_id) || self.isr_request.may_include(broker_id)
     }
 
-    /// Each replica of a tiered partition evicts for itself, so their log start offsets need not match.
+    /// Once the metadata has a tiered partition's log start offset, each replica evicts for itself, so theirs need not match.
     pub fn set_tiered(&mut self, is_tiered: bool) {
         self.is_tiered = is_tiered;
     }
@@ -359,7 +359,7 @@ impl PartitionLeader {
             let min_offset = self.high_watermark.max(self.epoch_start);
             follower.is_eligible(since_ms)
                 && follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= min_offset)
-                && follower.log_start.is_none_or(|start| start >= self.log.start || self.is_tiered)
+                && follower.log_start.is_none_or(|start| start >= self.log.start || self.is_tiered && start >= 0)
         };
         let change = self.isr_change(belongs_in_isr);
         let is_same = change.isr.len() == self.assignment.isr.len()

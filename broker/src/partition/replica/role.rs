@@ -323,7 +323,7 @@ impl Partition {
             let decision = leader_state.stop_at_implausible_tail(fetch, decision);
             if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
-                leader_state.leader.set_tiered(self.is_tiering_enabled());
+                leader_state.leader.set_tiered(self.tier().is_some());
             }
             decision
         });
@@ -391,7 +391,7 @@ impl Partition {
         // Clear the flag first, so that later appends queue another check.
         self.is_lag_check_queued.store(false, Ordering::Release);
         self.update_leader_state(|leader_state, _| {
-            leader_state.leader.set_tiered(self.is_tiering_enabled());
+            leader_state.leader.set_tiered(self.tier().is_some());
             leader_state.request_isr_check();
         });
     }
