@@ -5,6 +5,7 @@ use std::process::Command;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
+use test_support::backup::run;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
 use test_support::topics::current_record_of_size;
@@ -104,4 +105,25 @@ async fn follower_with_full_disk_leaves_the_isr_and_delays_no_write() {
         assert!(matches!(sent, Ok(Ok(_))), "record {number} was not acknowledged");
     }
     nodes.until_partitions(1, TOPIC, |partitions| !partitions[followed.get()].isr.contains(&SMALL_DISK_NODE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleting_records_frees_a_full_follower_that_is_behind() {
+    let settings = ["min.insync.replicas=2", "log.segment.bytes=1048576", "log.segment.delete.delay.ms=0"];
+    let nodes = TestCluster::prepared_with(3, broker_command).start_all(3, &settings);
+    let cluster = nodes.client().await;
+    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    let mut stored = 0;
+    for offset in 0..DISK_BYTES / RECORD_BYTES {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+        if !cluster.topic(TOPIC).await.unwrap().partitions[0].isr.contains(&SMALL_DISK_NODE) {
+            break;
+        }
+        stored = offset;
+    }
+    nodes.until_partitions(1, TOPIC, |partitions| !partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
+    run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before {}", stored / 2));
+    nodes.until_in_sync(1, TOPIC).await;
 }

@@ -144,7 +144,7 @@ impl Partition {
         if let LeaderResponse::Records { high_watermark, .. } = response {
             self.leader_high_watermark.store(high_watermark, Ordering::Relaxed);
         }
-        let (log, size_bytes) = (self.log_range(self.log().last_epoch()), batches.len());
+        let log = self.log_range(self.log().last_epoch());
         let step = follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch));
         if matches!(step, FollowerStep::Append { .. }) {
             self.disputed_epoch.store(-1, Ordering::Relaxed);
@@ -152,20 +152,13 @@ impl Partition {
         match step {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
-            // Reject replicated records when the disk is nearly full, as for producers. The remaining space is reserved
-            // for internal topics and metadata.
-            FollowerStep::Append { .. } if !is_internal(self.topic()) && !self.dir().space.admit(size_bytes) => {
-                self.dir().total_retention.request_check();
-                let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
-                return Err(StorageError::Io { operation: "write", path, source }.into());
-            }
             FollowerStep::Append { max_epoch } => {
-                self.log().expect_epochs(epoch_starts, stamp_ms())?;
-                self.log().append_as_follower(batches, max_epoch, stamp_ms())?;
-                self.dir().total_retention.record_append(size_bytes);
-                if !self.fsync.load(Ordering::Acquire) {
-                    self.request_background_flush();
+                let appended = self.append_fetched(batches, max_epoch, epoch_starts);
+                if matches!(&appended, Err(AppendError::Storage(error)) if error.is_disk_full()) {
+                    // Only the leader's deletions free space here.
+                    self.advance_offsets(follower)?;
                 }
+                appended?;
             }
             FollowerStep::Dispute(offset) => {
                 let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
@@ -201,6 +194,29 @@ impl Partition {
             }
         }
         self.advance_offsets(follower)
+    }
+
+    fn append_fetched(
+        self: &Arc<Self>,
+        batches: Bytes,
+        max_epoch: i32,
+        epoch_starts: &[(i32, i64)],
+    ) -> Result<(), AppendError> {
+        let size_bytes = batches.len();
+        // Reject replicated records when the disk is nearly full, as for producers. The remaining space is reserved for
+        // internal topics and metadata.
+        if !is_internal(self.topic()) && !self.dir().space.admit(size_bytes) {
+            self.dir().total_retention.request_check();
+            let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
+            return Err(StorageError::Io { operation: "write", path, source }.into());
+        }
+        self.log().expect_epochs(epoch_starts, stamp_ms())?;
+        self.log().append_as_follower(batches, max_epoch, stamp_ms())?;
+        self.dir().total_retention.record_append(size_bytes);
+        if !self.fsync.load(Ordering::Acquire) {
+            self.request_background_flush();
+        }
+        Ok(())
     }
 
     /// Saves the records from `offset` onward to a separate file, before committed records are truncated after an
