@@ -328,7 +328,7 @@ fn give_up_partitions_succeeds_only_with_a_fallback_replica() {
     let mut cluster = Cluster::new(&[0, 1, 2], "2");
     let give_up = |cluster: &mut Cluster, id| {
         let (replica, partitions) = (cluster.incarnation(id), vec![PARTITION]);
-        cluster.apply(&Command::GiveUpPartitions { replica, partitions })
+        cluster.apply(&Command::GiveUpPartitions { replica, partitions, keeps_min_isr: false })
     };
     assert_eq!(cluster.image.partitions_with_fallback(0), [PARTITION]);
     assert_eq!(give_up(&mut cluster, 0), ErrorCode::NONE);
@@ -488,7 +488,7 @@ fn serialized_replication_metadata_is_stable() {
         assert_eq!(serde_json::to_string(&command).unwrap(), expected);
     }
     assert_eq!(serde_json::to_string(&Command::UnregisterBroker(2)).unwrap(), r#"{"UnregisterBroker":2}"#);
-    let command = Command::GiveUpPartitions { replica: incarnation, partitions: Vec::new() };
+    let command = Command::GiveUpPartitions { replica: incarnation, partitions: Vec::new(), keeps_min_isr: false };
     let expected = r#"{"GiveUpPartitions":{"replica":{"broker_id":2,"broker_epoch":2},"partitions":[]}}"#;
     assert_eq!(serde_json::to_string(&command).unwrap(), expected);
 }

@@ -264,7 +264,7 @@ fn a_broker_with_a_stale_image_gets_no_lease_after_losing_a_leadership() {
     };
     assert!(stale_heartbeat(&mut cluster, 0).renews_lease());
     let partitions = vec![PartitionId { topic_id: Uuid([1; 16]), partition: 0 }];
-    cluster.apply(&Command::GiveUpPartitions { replica: cluster.incarnation(0), partitions });
+    cluster.apply(&Command::GiveUpPartitions { replica: cluster.incarnation(0), partitions, keeps_min_isr: false });
     assert_eq!(cluster.leaders(), [1, 1]);
     assert!(!stale_heartbeat(&mut cluster, 0).renews_lease(), "the stale image still shows it as leader");
     assert!(stale_heartbeat(&mut cluster, 2).renews_lease(), "broker 2 lost no leadership");

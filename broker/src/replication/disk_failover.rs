@@ -45,7 +45,17 @@ pub(super) async fn run_disk_failover(cluster: Arc<Cluster>, mut stop: watch::Re
 /// # Errors
 /// Fails if no controller is available.
 pub(super) async fn resign_partitions(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> Result<usize, ErrorCode> {
-    let command = Command::GiveUpPartitions { replica: cluster.incarnation(), partitions: partitions.to_vec() };
+    propose_resignation(cluster, partitions, false).await
+}
+
+/// Like [`resign_partitions`]. If it `keeps_min_isr`, this broker stays in an ISR that has its minimum size.
+pub(super) async fn propose_resignation(
+    cluster: &Arc<Cluster>,
+    partitions: &[PartitionId],
+    keeps_min_isr: bool,
+) -> Result<usize, ErrorCode> {
+    let command =
+        Command::GiveUpPartitions { replica: cluster.incarnation(), partitions: partitions.to_vec(), keeps_min_isr };
     let applied = cluster.propose(command).await?;
     Ok(applied.into_items().iter().filter(|outcome| outcome.is_ok()).count())
 }

@@ -3,14 +3,15 @@
 //! The fetcher reports each failed append, not only the first: the proposal to leave the ISR can be lost, and the
 //! leader can add the follower to the ISR again.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use state::cluster::{Image, PartitionId};
+use state::cluster::{Image, MetadataVersion, PartitionId};
 use storage::{AppendError, StorageError};
 use tokio::task::JoinHandle;
 
-use super::disk_failover::{PARTITIONS_PER_COMMAND, resign_partitions};
+use super::disk_failover::{PARTITIONS_PER_COMMAND, propose_resignation};
 use super::replica_reports::partition_id;
 use crate::cluster::Cluster;
 use crate::partition::PartitionKey;
@@ -59,15 +60,22 @@ impl Resignations {
         }
         let image = cluster.image();
         let resigning = failures.iter().filter(|failure| failure.should_resign(&image, cluster.node_id()));
-        let partitions: Vec<PartitionId> = resigning.map(|failure| failure.partition).collect();
-        if partitions.is_empty() {
+        let mut by_kind = BTreeMap::<bool, Vec<PartitionId>>::new();
+        for failure in resigning {
+            // Disks of one size fill together, so another follower may be resigning too.
+            let keeps_min_isr = failure.is_disk_full && image.metadata_version() >= MetadataVersion::V4;
+            by_kind.entry(keeps_min_isr).or_default().push(failure.partition);
+        }
+        if by_kind.is_empty() {
             return;
         }
         let cluster = Arc::clone(cluster);
         self.in_flight = Some(tokio::spawn(async move {
-            for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
-                if resign_partitions(&cluster, partitions).await.is_err() {
-                    break;
+            for (keeps_min_isr, partitions) in by_kind {
+                for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
+                    if propose_resignation(&cluster, partitions, keeps_min_isr).await.is_err() {
+                        return;
+                    }
                 }
             }
         }));
@@ -111,9 +119,12 @@ mod tests {
         let (full, broken) = (failure(ErrorKind::StorageFull), failure(ErrorKind::Other));
         assert_eq!([1, 2, 3].map(|node_id| full.should_resign(&image, node_id)), [false, true, true]);
 
-        let replica = BrokerIncarnation { broker_id: 3, broker_epoch: image.broker(3).unwrap().epoch };
-        let command = Command::GiveUpPartitions { replica, partitions: vec![full.partition] };
-        assert!(image.apply(&command).into_items()[0].is_ok());
+        let both_resign = [3, 2].map(|broker_id| {
+            let replica = BrokerIncarnation { broker_id, broker_epoch: image.broker(broker_id).unwrap().epoch };
+            let command = Command::GiveUpPartitions { replica, partitions: vec![full.partition], keeps_min_isr: true };
+            image.apply(&command).into_items()[0].is_ok()
+        });
+        assert_eq!(both_resign, [true, false]);
         assert!(!full.should_resign(&image, 3), "it has left the ISR");
         assert!(!full.should_resign(&image, 2), "it must stay an eligible leader");
         assert!(broken.should_resign(&image, 2));

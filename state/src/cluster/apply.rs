@@ -68,8 +68,8 @@ impl Image {
                 ids.iter().for_each(|id| self.remove_token(id));
                 CommandResult::Items(vec![Ok(()); ids.len()])
             }
-            Command::GiveUpPartitions { replica, partitions } => {
-                CommandResult::Items(self.give_up_partitions(*replica, partitions))
+            Command::GiveUpPartitions { replica, partitions, keeps_min_isr } => {
+                CommandResult::Items(self.give_up_partitions(*replica, partitions, *keeps_min_isr))
             }
             Command::ReportReplicas { replica, reports } => {
                 CommandResult::Items(self.report_replicas(*replica, reports))

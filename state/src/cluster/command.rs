@@ -119,6 +119,9 @@ pub enum Command {
         replica: BrokerIncarnation,
         /// The affected partitions.
         partitions: Vec<PartitionId>,
+        /// Whether the broker stays where the ISR would fall below its minimum size. Requires [`MetadataVersion::V4`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_min_isr: bool,
     },
     /// Carries a broker's reports on the logs of its replicas, such as a loss of records. Each report is applied
     /// independently. Requires metadata version 2.

@@ -24,7 +24,7 @@ impl MetadataVersion {
     /// share a later epoch with it, a higher epoch alone does not outrank a candidate with a torn write, and neither a
     /// lagging replica nor a replaced data directory takes over by itself when the complete replicas' disks are absent. An
     /// automatic unclean election waits for brokers that start together, and a reassignment drops no replica while none is
-    /// complete.
+    /// complete. Followers whose disks fill at the same time do not take the ISR below its minimum size.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

@@ -49,12 +49,14 @@ impl Image {
         &mut self,
         replica: BrokerIncarnation,
         partitions: &[PartitionId],
+        keeps_min_isr: bool,
     ) -> Vec<Result<(), ApiError>> {
         if let Err(error) = self.check_incarnation(replica) {
             return vec![Err(error); partitions.len()];
         }
-        let change = |image: &Image, rules, partition: &mut PartitionState, _: &PartitionId| {
-            if !image.has_fallback_replica(partition, replica.broker_id) {
+        let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, _: &PartitionId| {
+            let is_needed = keeps_min_isr && partition.isr.len() <= partition.min_isr(rules.min_isr);
+            if is_needed || !image.has_fallback_replica(partition, replica.broker_id) {
                 let error = ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE;
                 return Err(ApiError::new(error, error.default_message()));
             }

@@ -117,7 +117,11 @@ fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Comman
     let incarnation =
         |id: i32| BrokerIncarnation { broker_id: id, broker_epoch: image.broker(id).map_or(-1, |broker| broker.epoch) };
     match random.u8(0..6) {
-        5 => Command::GiveUpPartitions { replica: incarnation(random.i32(0..4)), partitions: vec![partition] },
+        5 => Command::GiveUpPartitions {
+            replica: incarnation(random.i32(0..4)),
+            partitions: vec![partition],
+            keeps_min_isr: false,
+        },
         0 => {
             let kind = if random.bool() { ElectionKind::Preferred } else { ElectionKind::Unclean };
             Command::ElectLeaders { kind, partitions: vec![partition] }

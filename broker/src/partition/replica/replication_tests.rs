@@ -351,7 +351,7 @@ async fn follower_that_cannot_save_a_deletion_holds_it_up_or_stays_out_of_the_is
     assert!(!is_deleted(false).await, "the leader knows that it is in the ISR");
 
     let partitions = vec![PartitionId { topic_id: brokers.topic_id, partition: 0 }];
-    assert_eq!(brokers.apply(&Command::GiveUpPartitions { replica, partitions }), [Ok(())]);
+    assert_eq!(brokers.apply(&Command::GiveUpPartitions { replica, partitions, keeps_min_isr: true }), [Ok(())]);
     assert!(fetch_without_saving() < 1);
     brokers.process_isr_proposals();
     assert_eq!(brokers.state().isr, [1, 2]);
