@@ -24,6 +24,9 @@ pub(super) struct Truncations {
     affects_all: bool,
     logs: BTreeSet<TopicPartition>,
     is_checkpoint_overdue: bool,
+    /// Whether the report at startup is done. Later, only a repair or a retry opens a shortened log, and no election trusts that
+    /// one. A marker would make the next start distrust all the others.
+    is_reported: bool,
 }
 
 impl Truncations {
@@ -35,6 +38,9 @@ impl Truncations {
 
     /// Records that the log of `partition`, or any log, is about to lose its end.
     pub(super) fn add(&mut self, disk: &dyn Disk, dir: &Path, partition: Option<&TopicPartition>) {
+        if self.is_reported {
+            return;
+        }
         if self.is_empty() {
             create_marker(disk, dir);
         }
@@ -47,14 +53,8 @@ impl Truncations {
         let was_overdue = std::mem::replace(&mut self.is_checkpoint_overdue, is_overdue);
         if is_overdue {
             create_marker(disk, dir);
-        } else if was_overdue {
-            self.remove_unneeded_marker(disk, dir);
-        }
-    }
-
-    fn remove_unneeded_marker(&self, disk: &dyn Disk, dir: &Path) {
-        if self.is_empty()
-            && !self.is_checkpoint_overdue
+        } else if was_overdue
+            && self.is_empty()
             && let Err(error) = remove_if_exists(disk, &dir.join(MARKER_FILE))
         {
             debug!(%error, "cannot remove {MARKER_FILE}");
@@ -80,19 +80,11 @@ impl LogDir {
         truncations.affects_all || truncations.logs.contains(partition)
     }
 
-    /// Call this once the cluster knows that the partition's log has lost records. The next start would otherwise distrust all logs.
-    pub fn forget_truncation(&self, partition: &TopicPartition) {
-        let mut truncations = lock(&self.truncations);
-        if truncations.logs.remove(partition) {
-            truncations.remove_unneeded_marker(&*self.shared.disk, &self.path);
-        }
-    }
-
     /// Call this once the cluster knows of all logs for which [`LogDir::was_truncated`] is true.
     pub fn forget_truncations(&self) -> Result<(), StorageError> {
         let mut truncations = lock(&self.truncations);
         let had_none = truncations.is_empty();
-        (truncations.affects_all, truncations.logs) = (false, BTreeSet::new());
+        (truncations.affects_all, truncations.logs, truncations.is_reported) = (false, BTreeSet::new(), true);
         if had_none || truncations.is_checkpoint_overdue {
             return Ok(());
         }

@@ -155,9 +155,7 @@ impl Partitions {
         // If the log only lost its tail, prepare it to open with its remaining records. That reads the last segment,
         // which is slow, so do it before `reopen` takes the lock that leadership changes need.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
-        let reopened = self.reopen(log_dir, key, stage);
-        log_dir.forget_truncation(&name);
-        match reopened {
+        match self.reopen(log_dir, key, stage) {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
                 self.replication_queues().notify_leaders_changed();
