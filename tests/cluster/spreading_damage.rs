@@ -13,6 +13,7 @@ use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTop
 use protocol::messages::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use protocol::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest};
 use protocol::records::{Codec, batches};
+use test_support::backup::run;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::topics::{self, record_of_size};
 
@@ -231,6 +232,19 @@ async fn damage_that_the_cleaner_finds_is_repaired_and_the_replica_is_compacted_
     produce(&nodes, "prices", 12, 300_000).await;
     let dir = nodes.up[&2].data_dir();
     eventually("the replica is compacted", async || batches(&log_bytes(&dir, "prices")).count() <= 7).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_among_deleted_records_is_repaired_before_a_recovery_reads_it() {
+    let nodes = TestCluster::start(3, &[FREQUENT_PASSES, "min.insync.replicas=2"]);
+    create_topic(&nodes, "orders", "delete").await;
+    produce(&nodes, "orders", 4, 1_000).await;
+    run(&nodes.up[&1].address, "topic purge orders --partition 0 --before 8");
+    let dir = nodes.up[&2].data_dir();
+    let intact = log_bytes(&dir, "orders");
+    flip_in_batch(&dir, "orders", 0, 1, 8);
+    nodes.up[&2].await_line(&["replica repaired"]);
+    assert!(log_bytes(&dir, "orders") == intact[intact.len() / 2..]);
 }
 
 /// Writes six transactions over two segments, and returns the offsets of the committed records.

@@ -151,6 +151,18 @@ impl Partitions {
         false
     }
 
+    /// Has a log repaired whose deleted records are damaged, because it may not open after a crash. Its other records are
+    /// intact, so this waits until the ISR is full and can spare it.
+    fn report_damage_below_start(&self, partition: &Partition) {
+        let Some(damage) = partition.log().damage_below_start() else { return };
+        let (image, (topic_id, index)) = (self.image(), partition.key());
+        let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return };
+        let min_isr = state.min_isr(image.min_insync_replicas(partition.topic()));
+        if state.isr.len() == state.replicas.len() && state.isr.len() > min_isr {
+            self.report_corruption(topic_id, index, &damage.to_error().to_string());
+        }
+    }
+
     fn report_damage(&self, partition: &Partition, damage: &Damage) {
         SCRUB_STATS.corruptions.add(1);
         let (first_offset, last_offset, error) = (damage.offsets.start, damage.offsets.end - 1, damage.to_error());
@@ -202,6 +214,7 @@ fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
             warn!(%partition, %error, "the scrubber cannot read a log; it retries in the next pass");
             is_complete = false;
         }
+        partitions.report_damage_below_start(&partition);
         partition.follow_up_findings();
         if throttle.is_stopping() {
             return false;

@@ -183,6 +183,12 @@ impl PartitionLog {
         segments.iter().flat_map(|segment| segment.damage()).filter(|damage| damage.offsets.end > start).collect()
     }
 
+    /// Returns known damage among the deleted records of the first segment. No reader gets there, but a recovery can.
+    pub fn damage_below_start(&self) -> Option<Damage> {
+        let start = self.log_start_offset();
+        self.segments().first()?.damage().into_iter().find(|damage| damage.offsets.end <= start)
+    }
+
     /// Returns a snapshot of the segment that holds `offset`, for verification.
     fn scrub_target(&self, offset: i64) -> Option<ScrubTarget> {
         // Take the writer lock, because the segment sizes, the log end offset and the leader epochs are consistent only
