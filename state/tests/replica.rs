@@ -534,6 +534,22 @@ fn follower_that_gave_up_does_not_rejoin_by_repeating_its_fetch_at_the_high_wate
 }
 
 #[test]
+fn followers_that_were_removed_at_the_high_watermark_rejoin_only_once_they_append() {
+    let mut leader = leader(&[1, 2, 3]);
+    [2, 3].into_iter().for_each(|id| send_fetch(&mut leader, 1, id, 10));
+    leader.on_log_changed(2, log(12));
+    let late_ms = 3 + MAX_LAG_MS;
+    assert_eq!(proposed_isr(leader.next_isr_change(late_ms)), [1]);
+    leader.update_assignment(late_ms, assignment(1, &[1]));
+    for now_ms in [late_ms, 10 * late_ms] {
+        [2, 3].into_iter().for_each(|id| send_fetch(&mut leader, now_ms, id, 10));
+        assert_eq!(leader.next_isr_change(now_ms), None);
+    }
+    send_fetch(&mut leader, 11 * late_ms, 3, 11);
+    assert_eq!(proposed_isr(leader.next_isr_change(11 * late_ms)), [1, 3]);
+}
+
+#[test]
 fn commits_stop_waiting_for_a_follower_outside_the_isr_that_cannot_append() {
     let mut leader = leader(&[1, 2]);
     send_fetch(&mut leader, 1, 3, 8);

@@ -69,6 +69,9 @@ struct FollowerProgress {
     /// The time at which the follower left the ISR, set only if its broker was alive and this leader had not proposed
     /// the removal. Such a follower may have a failed disk, so `is_eligible` delays its return.
     left_isr_ms: Option<u64>,
+    /// The broker epoch and offset of its last fetch in the ISR, until either changes. While the high watermark stands
+    /// still, only this tells a follower that cannot append from one that has caught up.
+    left_isr_at: Option<(i64, i64)>,
     /// The log start offset that the follower last reported.
     log_start: Option<i64>,
 }
@@ -166,7 +169,11 @@ impl PartitionLeader {
             let joins_isr = assignment.isr.contains(&id) && !old.isr.contains(&id);
             let caught_up_ms = if joins_isr { Some(now_ms) } else { caught_up_ms };
             let log_start = previous.and_then(|previous| previous.log_start);
-            FollowerProgress { replica: *replica, last_fetch, caught_up_ms, left_isr_ms, log_start }
+            let left_isr_at = match leaves_isr {
+                true => last_fetch.map(|fetch| (fetch.broker_epoch, fetch.offset)),
+                false => previous.and_then(|previous| previous.left_isr_at),
+            };
+            FollowerProgress { replica: *replica, last_fetch, caught_up_ms, left_isr_ms, left_isr_at, log_start }
         });
         self.followers = followers.collect();
         self.assignment = assignment;
@@ -242,6 +249,7 @@ impl PartitionLeader {
         // otherwise it would hold back the high watermark, which also waits for caught-up followers outside the ISR.
         follower.caught_up_ms = if is_stuck_outside_isr { None } else { follower.caught_up_ms.max(caught_up_ms) };
         let broker_epoch = fetch.replica.broker_epoch;
+        follower.left_isr_at.take_if(|position| *position != (broker_epoch, fetch.offset));
         // Store the offset even if it is lower than that of the previous fetch, because the follower may have lost
         // records.
         follower.last_fetch = Some(LastFetch { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });
@@ -359,6 +367,7 @@ impl PartitionLeader {
             let min_offset = self.high_watermark.max(self.epoch_start);
             follower.is_eligible(since_ms)
                 && follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= min_offset)
+                && follower.left_isr_at.is_none_or(|(_, offset)| offset >= self.log.end)
                 && follower.log_start.is_none_or(|start| start >= self.log.start || self.is_tiered && start >= 0)
         };
         let change = self.isr_change(belongs_in_isr);
