@@ -105,8 +105,7 @@ impl Partition {
             // Only a follower's first fetch tells what it knew before the election.
             let is_first = missed.informed.extract_if(.., |id| *id == follower).count() > 0;
             let is_possible = || (own_start + 1..=self.end_of_epoch(missed.leader_epoch).end).contains(&log_start);
-            // The local log of a tiered partition starts wherever its replica has evicted.
-            if !is_first || !is_possible() || self.is_tiering_enabled() {
+            if !is_first || !is_possible() || self.may_have_evicted() {
                 return None;
             }
             missed.reported.insert(missed.reported.partition_point(|other| *other > log_start), log_start);

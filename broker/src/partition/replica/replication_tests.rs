@@ -361,6 +361,21 @@ async fn follower_that_cannot_save_a_deletion_holds_it_up_or_stays_out_of_the_is
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_of_a_tiered_topic_repeats_a_missed_deletion_while_no_bucket_was_ever_reached() {
+    let mut brokers = TestCluster::start(&[KAFKA_DURABILITY, ("remote.storage.enable", "true")]);
+    for value in ["a", "b"] {
+        assert_eq!(append_and_replicate(&mut brokers, 1, value).await, Ok(()));
+    }
+    brokers.replicate_until_converged().await;
+    let leader = brokers.partition(1);
+    assert!(leader.is_tiering_enabled());
+    leader.note_missed_deletions(&PartitionState { leader: NO_LEADER, isr: vec![2, 3], ..brokers.state().clone() });
+    brokers.partition(2).delete_records(1, Trim::Request).unwrap();
+    brokers.fetch(2).await;
+    assert_eq!(leader.log_start_offset(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_deletion_succeeds_only_if_the_followers_delete_before_leadership_moves() {
     let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
     for value in ["a", "b"] {

@@ -24,6 +24,8 @@ pub(in crate::partition) struct BackupState {
 struct Fields {
     /// The state in the latest metadata image.
     uploaded: Option<Arc<PartitionBackup>>,
+    /// Whether the cluster had ever used a bucket, as of that image.
+    has_used_bucket: bool,
     /// Set if the topic has `remote.storage.enable`.
     local_retention: Option<LocalRetention>,
     /// The high watermark when the latest attempt at a restore point started.
@@ -124,12 +126,21 @@ impl Partition {
     }
 
     pub(in crate::partition) fn apply_backup_state(&self, image: &Image) {
-        self.backup.update(|fields| fields.uploaded = image.partition_backup(self.id()).cloned());
+        self.backup.update(|fields| {
+            fields.uploaded = image.partition_backup(self.id()).cloned();
+            fields.has_used_bucket = image.backup().is_some();
+        });
     }
 
     /// Whether the topic has `remote.storage.enable`. [`Partition::tier`] follows once the leader has recorded that.
     pub(crate) fn is_tiering_enabled(&self) -> bool {
         lock(&self.backup.fields).local_retention.is_some()
+    }
+
+    /// Whether a replica's local log may start later than the partition. Otherwise the metadata has no log start offset.
+    pub(in crate::partition) fn may_have_evicted(&self) -> bool {
+        let fields = lock(&self.backup.fields);
+        fields.local_retention.is_some() && fields.has_used_bucket
     }
 
     /// The records in tiered storage, if the partition is tiered.
