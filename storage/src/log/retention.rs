@@ -62,7 +62,11 @@ impl PartitionLog {
         if let Some(now_ms) = now_ms.filter(|_| start == end && self.active_segment().1 > 0)
             && is_disk_full(self.roll(writer, now_ms).map(drop))?
         {
-            self.roll_without_space(now_ms)?;
+            if is_disk_full(self.roll_without_space(now_ms))? {
+                // Even an empty segment needs an inode, which deleting the closed ones frees.
+                self.delete_below(writer, self.active_segment().0.max(self.log_start_offset()), None)?;
+                self.roll_without_space(now_ms)?;
+            }
             lacks_snapshot = true;
         }
         self.log_start_offset.fetch_max(start, Ordering::AcqRel);

@@ -340,6 +340,18 @@ fn deleting_frees_space_on_a_full_disk_and_leaves_a_log_that_opens() {
 }
 
 #[test]
+fn closed_segments_are_deleted_although_no_new_one_can_be_created() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 700, ..config() });
+    (0..9).for_each(|_| _ = append(&log, plain_batch(1, 0, &[b'x'; 250])).unwrap());
+    disk.inject(Fault { times: u64::MAX, ..one_time_fault(Operation::Open, "09.log", ErrorKind::StorageFull) });
+    assert!(log.advance_log_start_offset(9, 9).unwrap_err().is_disk_full());
+    assert_eq!((log.log_start_offset(), files(path.path(), ".log").len()), (8, 1));
+    disk.clear_faults();
+    assert_eq!(log.advance_log_start_offset(9, 9).unwrap(), 9);
+}
+
+#[test]
 fn deletion_that_a_full_disk_interrupted_is_durable_with_its_checkpoint() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), config());
