@@ -5,7 +5,7 @@ use std::process::Command;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
-use test_support::backup::run;
+use test_support::backup::{assert_fails, run};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
 use test_support::topics::current_record_of_size;
@@ -21,7 +21,8 @@ const RECORD_BYTES: usize = 500_000;
 const SMALL_DISK_SCRIPT: &str = r#"
 size="$1"; shift
 for word; do case "$word" in log.dirs=*) dir="${word#log.dirs=}";; esac; done
-mkdir -p "$dir" && mount -t tmpfs -o size="$size" small "$dir" && exec "$@""#;
+mkdir -p "$dir" && mount -t tmpfs -o size="$size",nr_inodes=2000 small "$dir" &&
+exec "$@" ${SEPARATE_METADATA:+--set "metadata.log.dir=$dir-metadata"}"#;
 
 /// The command that starts broker `id`. The broker with the small disk needs unshare (util-linux) and user namespaces.
 fn broker_command(id: i32) -> Command {
@@ -32,6 +33,17 @@ fn broker_command(id: i32) -> Command {
     broker_command.args(["--user", "--map-root-user", "--mount", "sh", "-c", SMALL_DISK_SCRIPT, "sh"]);
     broker_command.args([&DISK_BYTES.to_string(), ottla_path()]);
     broker_command
+}
+
+/// Keeps the metadata off the small disk, because a node stops if it cannot write that.
+fn with_separate_metadata(id: i32) -> Command {
+    let mut command = broker_command(id);
+    command.env("SEPARATE_METADATA", "true");
+    command
+}
+
+fn dir_on_small_disk(nodes: &TestCluster) -> String {
+    format!("/proc/{}/root{}", nodes.up[&SMALL_DISK_NODE].pid(), nodes.data_dirs()[&SMALL_DISK_NODE].display())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,8 +79,7 @@ async fn leader_whose_disk_another_program_has_filled_transfers_leadership() {
     nodes.until_in_sync(1, TOPIC).await;
     let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
     producer.send(TOPIC, 0, &[current_record_of_size(1)]).await.unwrap();
-    let dir =
-        format!("/proc/{}/root{}", nodes.up[&SMALL_DISK_NODE].pid(), nodes.data_dirs()[&SMALL_DISK_NODE].display());
+    let dir = dir_on_small_disk(&nodes);
     // What remains is within the reserve, and enough for the metadata.
     let free = rustix::fs::statvfs(&dir).map(|stat| stat.f_bavail * stat.f_frsize).unwrap();
     std::fs::write(format!("{dir}/filler"), vec![1; free as usize - (2 << 20)]).unwrap();
@@ -126,4 +137,12 @@ async fn deleting_records_frees_a_full_follower_that_is_behind() {
     nodes.until_partitions(1, TOPIC, |partitions| !partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
     run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before {}", stored / 2));
     nodes.until_in_sync(1, TOPIC).await;
+}
+
+#[test]
+fn doctor_reports_a_disk_without_inodes_as_full() {
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &[]);
+    let dir = dir_on_small_disk(&nodes);
+    assert!((0..2_000).any(|number| std::fs::write(format!("{dir}/filler-{number}"), "").is_err()));
+    assert_fails(&nodes.up[&1].address, "doctor --read-only", "has 0 bytes free");
 }

@@ -28,6 +28,7 @@ pub(super) fn log_dir(broker_id: i32, directory: &DescribeLogDirsResult) -> Find
     let remedy = "enlarge the volume, or lower retention: retention.ms and retention.bytes on the largest topics, or \
          ottla.log.retention.total.bytes for the whole broker";
     match percent {
+        _ if usable == 0 => Finding::fail(CHECK, description, format!("{remedy}; if `df` shows space, check `df -i`")),
         ..FREE_FAIL_PERCENT if usable < FREE_FAIL_BYTES => Finding::fail(CHECK, description, remedy),
         ..FREE_WARN_PERCENT => Finding::warn(CHECK, description, remedy),
         _ => Finding::ok(CHECK, description),

@@ -14,6 +14,9 @@ const CREDIT_MAX_BYTES: i64 = 64 << 20;
 const SCARCE_DIVISOR: u64 = 8;
 const SCARCE_BYTES: u64 = 4 << 30;
 
+/// A segment with its indexes, and the temporary files of a roll.
+const INODES_MIN: u64 = 8;
+
 /// Tracks the free space of the log volume.
 pub(crate) struct DiskSpace {
     path: PathBuf,
@@ -61,6 +64,12 @@ impl DiskSpace {
             volume.available_bytes.saturating_sub(reserve_bytes)
                 < (volume.total_bytes / SCARCE_DIVISOR).min(SCARCE_BYTES)
         })
+    }
+
+    /// Whether the volume has too few inodes left to start a segment. Queries the file system.
+    pub(crate) fn lacks_inodes(&self) -> bool {
+        // A file system without a fixed number of inodes reports none at all.
+        rustix::fs::statvfs(&self.path).is_ok_and(|stat| stat.f_files > 0 && stat.f_favail < INODES_MIN)
     }
 
     /// How much tiered topics may grow before they must evict segments; negative if they must now. Eviction starts well

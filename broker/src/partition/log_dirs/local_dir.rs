@@ -69,10 +69,11 @@ impl LocalDir {
         self.log_dir.state().offline().is_none()
     }
 
-    /// Returns the volume's free and total bytes.
+    /// Returns the volume's usable and total bytes. Without inodes, none are usable.
     pub(crate) fn volume_space(&self) -> io::Result<(u64, u64)> {
         let stat = rustix::fs::statvfs(self.log_dir.path())?;
-        Ok((stat.f_bavail * stat.f_frsize, stat.f_blocks * stat.f_frsize))
+        let usable_bytes = if self.space.lacks_inodes() { 0 } else { stat.f_bavail * stat.f_frsize };
+        Ok((usable_bytes, stat.f_blocks * stat.f_frsize))
     }
 
     /// `ottla.log.retention.total.bytes` for this directory, if it is set.
@@ -94,7 +95,7 @@ impl LocalDir {
     }
 
     pub(in crate::partition) fn try_remove_deleted(&self) -> Result<(), StorageError> {
-        if self.log_dir.next_removal().is_some() && self.space.is_scarce() {
+        if self.log_dir.next_removal().is_some() && (self.space.is_scarce() || self.space.lacks_inodes()) {
             return self.log_dir.remove_all_deleted();
         }
         self.log_dir.remove_deleted()
