@@ -139,10 +139,47 @@ async fn deleting_records_frees_a_full_follower_that_is_behind() {
     nodes.until_in_sync(1, TOPIC).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_beyond_its_log_end_frees_a_follower_without_any_space() {
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &["min.insync.replicas=2"]);
+    let cluster = nodes.client().await;
+    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    for _ in 0..20 {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+    }
+    std::fs::write(format!("{}/filler", dir_on_small_disk(&nodes)), vec![1; DISK_BYTES]).unwrap_err();
+    for _ in 0..20 {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+    }
+    nodes.until_partitions(1, TOPIC, |partitions| !partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
+    run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before 39"));
+    nodes.until_in_sync(1, TOPIC).await;
+}
+
 #[test]
 fn doctor_reports_a_disk_without_inodes_as_full() {
     let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &[]);
     let dir = dir_on_small_disk(&nodes);
     assert!((0..2_000).any(|number| std::fs::write(format!("{dir}/filler-{number}"), "").is_err()));
     assert_fails(&nodes.up[&1].address, "doctor --read-only", "has 0 bytes free");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_a_deletion_cannot_free_does_not_hold_it_up() {
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &["min.insync.replicas=2"]);
+    let cluster = nodes.client().await;
+    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let filler = format!("{}/filler", dir_on_small_disk(&nodes));
+    std::fs::write(&filler, vec![1; DISK_BYTES]).unwrap_err();
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    for _ in 0..20 {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+    }
+    nodes.until_partitions(1, TOPIC, |partitions| !partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
+    run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before 19"));
+    std::fs::remove_file(filler).unwrap();
+    nodes.until_in_sync(1, TOPIC).await;
 }

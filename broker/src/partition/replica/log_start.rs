@@ -18,8 +18,8 @@ use crate::memory::blocking;
 use crate::mutex::lock;
 use crate::partition::{FetchedPartition, Partition, Trim};
 
-/// What a follower reports instead of a log start offset that it has not saved. It then neither confirms a deletion nor joins
-/// the ISR.
+/// What a follower reports instead of a log start offset that it has not saved, and what the leader assumes of one that is out
+/// of range. It then neither confirms a deletion nor joins the ISR.
 pub(super) const UNSAVED_LOG_START: i64 = -1;
 
 /// A follower for which DeleteRecords waits.
@@ -78,6 +78,19 @@ impl Partition {
     pub(super) fn follow_log_start(&self, offset: i64, leader_start: i64) -> Result<(), AppendError> {
         self.log_start.is_unsaved.store(true, Ordering::Release);
         Ok(self.trim_to(offset, Trim::PeerStart(leader_start)).map(drop)?)
+    }
+
+    /// Deletes the committed records of a follower that is about to skip to `leader_start`, if its disk is nearly full. Unlike
+    /// the reset, that needs no free space. Blocks on the disk.
+    pub(super) fn make_room_for_reset(&self, leader_start: i64) -> Result<(), AppendError> {
+        let (log, dir) = (self.log(), self.dir());
+        // A log that ends at `leader_start` must keep its leader epochs, or nothing would show that it needs the reset.
+        if log.log_end_offset() < leader_start && (dir.space.is_scarce() || dir.space.lacks_inodes()) {
+            self.follow_log_start(self.high_watermark().max(log.log_start_offset()), leader_start)?;
+            dir.try_remove_deleted()?;
+            dir.log_dir.checkpoint_log_starts(std::iter::once(log))?;
+        }
+        Ok(())
     }
 
     pub(crate) fn has_unsaved_log_start(&self) -> bool {

@@ -14,6 +14,7 @@ use state::replica::{
 use storage::StorageError;
 
 use super::leader_state::{CommitWaiter, CompletedWaiter, LeaderState, NewlyReadable};
+use super::log_start::UNSAVED_LOG_START;
 use crate::mutex::lock;
 use crate::partition::append::LeaderAppend;
 use crate::partition::{AwaitedFollower, ChangeFeed, Partition, Trim};
@@ -324,6 +325,9 @@ impl Partition {
             if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
                 leader_state.leader.set_tiered(self.tier().is_some());
+            } else if decision == FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) {
+                // It has yet to reset its log, which a full disk may prevent for as long as it stays full.
+                leader_state.record_follower_log_start(fetch.replica.broker_id, UNSAVED_LOG_START);
             }
             decision
         });
