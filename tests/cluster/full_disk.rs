@@ -1,6 +1,8 @@
 //! One broker's disk fills up while the others have free space.
 
 use std::cell::Cell;
+use std::fs::OpenOptions;
+use std::os::unix::fs::FileExt;
 use std::process::Command;
 
 use client::{OutgoingRecord, Producer};
@@ -182,4 +184,23 @@ async fn follower_that_a_deletion_cannot_free_does_not_hold_it_up() {
     run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before 19"));
     std::fs::remove_file(filler).unwrap();
     nodes.until_in_sync(1, TOPIC).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_again() {
+    let settings = ["min.insync.replicas=2", "log.segment.bytes=1048576", "ottla.log.scrub.interval.ms=200"];
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    let cluster = nodes.client().await;
+    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    for _ in 0..DISK_BYTES / 2 / RECORD_BYTES {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+    }
+    let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", dir_on_small_disk(&nodes));
+    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
+    let node = &nodes.up[&SMALL_DISK_NODE];
+    node.await_line(&["the disk is nearly full"]);
+    node.await_line(&["replica repaired"]);
+    assert!(!node.log().split("replica repaired").next().unwrap().contains("removed a damaged copy"));
 }

@@ -276,33 +276,37 @@ impl Partitions {
         }
     }
 
-    /// When disk space is low, removes damaged logs that were moved aside during repair, if two other replicas are in
-    /// sync, or this one and another. Otherwise removes only what has been fetched again, and so verified: the leader may
-    /// be damaged where the copy is intact. Blocks on the disk.
+    /// When disk space is low, removes what has been fetched again, and so verified, from the damaged logs that were moved
+    /// aside: the other replicas may be damaged where a copy is intact. If two replicas are in sync, the rest goes once this is
+    /// one of them, or if the disk is still full. Blocks on the disk.
     pub(in crate::partition) fn reclaim_damaged_copies(&self, dir: &LocalDir) {
         if !dir.space.is_scarce() {
             return;
         }
-        let image = self.image();
+        let (image, mut remains) = (self.image(), Vec::new());
         for copy in dir.log_dir.damaged_copies().unwrap_or_default() {
             let (Some(topic), index) = (image.topic(&copy.partition.topic), copy.partition.index) else { continue };
             let Some(state) = topic.partition(index).filter(|state| state.replicas.len() > 1) else { continue };
-            if state.isr.len() < 2 {
-                if let Some(partition) =
-                    self.get_open(topic.id, index).filter(|partition| partition.log().damage().is_empty())
-                    && let Err(error) = dir.log_dir.trim_damaged_copy(&copy, partition.high_watermark())
-                {
-                    warn!(dir = %copy.path.display(), %error, "cannot remove the repaired part of a damaged copy");
+            if let Some(partition) =
+                self.get_open(topic.id, index).filter(|partition| partition.log().damage().is_empty())
+                && let Err(error) = dir.log_dir.trim_damaged_copy(&copy, partition.high_watermark())
+            {
+                warn!(dir = %copy.path.display(), %error, "cannot remove the repaired part of a damaged copy");
+            }
+            remains.extend((state.isr.len() >= 2).then_some((copy, &state.isr)));
+        }
+        remains.sort_by_key(|(_, isr)| !isr.contains(&self.node_id));
+        for (copy, isr) in remains {
+            if !isr.contains(&self.node_id) && !dir.space.is_rejecting_writes() && !dir.space.is_near_reserve(1) {
+                return;
+            }
+            let removed = dir.log_dir.remove_damaged_copy(&copy, isr.len());
+            let dir = copy.path.display();
+            match removed {
+                Ok(()) => {
+                    warn!(%dir, "removed a damaged copy: the disk is nearly full, and other replicas are in sync")
                 }
-            } else {
-                let removed = dir.log_dir.remove_damaged_copy(&copy, state.isr.len());
-                let dir = copy.path.display();
-                match removed {
-                    Ok(()) => {
-                        warn!(%dir, "removed a damaged copy: the disk is nearly full, and other replicas are in sync")
-                    }
-                    Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
-                }
+                Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
             }
         }
     }

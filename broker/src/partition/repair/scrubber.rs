@@ -152,13 +152,14 @@ impl Partitions {
     }
 
     /// Has a log repaired whose deleted records are damaged, because it may not open after a crash. Its other records are
-    /// intact, so this waits until the ISR is full and can spare it.
+    /// intact, so this waits until the ISR is full and can spare it, and the disk has room to keep them meanwhile.
     fn report_damage_below_start(&self, partition: &Partition) {
         let Some(damage) = partition.log().damage_below_start() else { return };
         let (image, (topic_id, index)) = (self.image(), partition.key());
         let Some(state) = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index)) else { return };
         let min_isr = state.min_isr(image.min_insync_replicas(partition.topic()));
-        if state.isr.len() == state.replicas.len() && state.isr.len() > min_isr {
+        let has_room = !partition.dir().space.is_near_reserve(2 * partition.log().size_bytes());
+        if has_room && state.isr.len() == state.replicas.len() && state.isr.len() > min_isr {
             self.report_corruption(topic_id, index, &damage.to_error().to_string());
         }
     }
