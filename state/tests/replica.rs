@@ -545,6 +545,9 @@ fn followers_that_were_removed_at_the_high_watermark_rejoin_only_once_they_appen
         [2, 3].into_iter().for_each(|id| send_fetch(&mut leader, now_ms, id, 10));
         assert_eq!(leader.next_isr_change(now_ms), None);
     }
+    let mut damaged = leader.clone();
+    damaged.on_fetch_of_damage(2);
+    assert_eq!(proposed_isr(damaged.next_isr_change(11 * late_ms)), [1, 2], "it has nothing that it could append");
     send_fetch(&mut leader, 11 * late_ms, 3, 11);
     assert_eq!(proposed_isr(leader.next_isr_change(11 * late_ms)), [1, 3]);
 }

@@ -264,6 +264,12 @@ impl PartitionLeader {
         follower.into_iter().for_each(|follower| follower.log_start = Some(log_start));
     }
 
+    /// Records that a follower repeats its fetch because this log is damaged there. It may join the ISR, and so take over.
+    pub fn on_fetch_of_damage(&mut self, broker_id: i32) {
+        let follower = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == broker_id);
+        follower.into_iter().for_each(|follower| follower.left_isr_at = None);
+    }
+
     /// Whether the replica is in the ISR, or in a proposal that the controller may have accepted.
     pub fn may_be_in_isr(&self, broker_id: i32) -> bool {
         self.assignment.isr.contains(&broker_id) || self.isr_request.may_include(broker_id)

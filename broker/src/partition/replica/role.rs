@@ -319,6 +319,9 @@ impl Partition {
                 // The follower fetches the same offset again, perhaps because it rejected the batch there as corrupt.
                 // Have the local copy of that batch checked.
                 self.request_verification(fetch.offset);
+                if self.log().damage().iter().any(|damage| damage.offsets.contains(&fetch.offset)) {
+                    leader_state.leader.on_fetch_of_damage(fetch.replica.broker_id);
+                }
             }
             let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
             let decision = leader_state.stop_at_implausible_tail(fetch, decision);
