@@ -204,3 +204,21 @@ async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_a
     node.await_line(&["replica repaired"]);
     assert!(!node.log().split("replica repaired").next().unwrap().contains("removed a damaged copy"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deletion_up_to_its_log_end_frees_a_full_follower_of_a_later_leader() {
+    let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &["min.insync.replicas=1"]);
+    let cluster = nodes.client().await;
+    create_assigned_topic(&cluster, TOPIC, &[&[1, 3, SMALL_DISK_NODE]]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    for _ in 0..20 {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+    }
+    std::fs::write(format!("{}/filler", dir_on_small_disk(&nodes)), vec![1; DISK_BYTES]).unwrap_err();
+    nodes.stop(1);
+    let end = producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap().base_offset;
+    nodes.until_partitions(3, TOPIC, |partitions| partitions[0].isr == [3]).await;
+    run(&nodes.up[&3].address, &format!("topic purge {TOPIC} --partition 0 --before {end}"));
+    nodes.until_partitions(3, TOPIC, |partitions| partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
+}

@@ -187,7 +187,7 @@ impl Partition {
                 } else {
                     self.save_records_lost_from_tier();
                 }
-                self.make_room_for_reset(offset)?;
+                self.make_room_for_reset(offset, follower)?;
                 self.skip_to(offset, &batches)?;
             }
             FollowerStep::TruncateTo(offset) | FollowerStep::ResetTo(offset) => {

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use state::cluster::{NO_LEADER, PartitionState};
+use state::replica::PartitionFollower;
 use storage::{AppendError, StorageError};
 use tracing::{error, info};
 
@@ -82,11 +83,16 @@ impl Partition {
 
     /// Deletes the committed records of a follower that is about to skip to `leader_start`, if its disk is nearly full. Unlike
     /// the reset, that needs no free space. Blocks on the disk.
-    pub(super) fn make_room_for_reset(&self, leader_start: i64) -> Result<(), AppendError> {
+    pub(super) fn make_room_for_reset(
+        &self,
+        leader_start: i64,
+        follower: &PartitionFollower,
+    ) -> Result<(), AppendError> {
         let (log, dir) = (self.log(), self.dir());
-        // A log that ends at `leader_start` must keep its leader epochs, or nothing would show that it needs the reset.
-        if log.log_end_offset() < leader_start && (dir.space.is_scarce() || dir.space.lacks_inodes()) {
-            self.follow_log_start(self.high_watermark().max(log.log_start_offset()), leader_start)?;
+        if dir.space.is_scarce() || dir.space.lacks_inodes() {
+            // Emptied at `leader_start`, the log would pass without a reset. That is right only if its records stayed committed.
+            let limit = leader_start - i64::from(follower.may_follow_unclean_leader());
+            self.follow_log_start(self.high_watermark().min(limit).max(log.log_start_offset()), leader_start)?;
             dir.try_remove_deleted()?;
             dir.log_dir.checkpoint_log_starts(std::iter::once(log))?;
         }
