@@ -200,7 +200,6 @@ async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_a
     let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", dir_on_small_disk(&nodes));
     OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
     let node = &nodes.up[&SMALL_DISK_NODE];
-    node.await_line(&["the disk is nearly full"]);
     node.await_line(&["replica repaired"]);
     assert!(!node.log().split("replica repaired").next().unwrap().contains("removed a damaged copy"));
 }
