@@ -201,7 +201,9 @@ async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_a
     OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
     let node = &nodes.up[&SMALL_DISK_NODE];
     node.await_line(&["replica repaired"]);
-    assert!(!node.log().split("replica repaired").next().unwrap().contains("removed a damaged copy"));
+    let log = node.log();
+    let (during_repair, _) = log.split_once("replica repaired").unwrap();
+    assert!(!during_repair.contains("the disk is nearly full"), "it removed the copy or rejected writes: {log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -96,17 +96,9 @@ impl LogDir {
         list_copies(&*self.shared.disk, &self.path, DAMAGED_SUFFIX)
     }
 
-    /// Deletes the segments of a damaged copy that end at or below the `high_watermark` of the log that replaced it.
-    pub fn trim_damaged_copy(&self, copy: &DamagedCopy, high_watermark: i64) -> Result<(), StorageError> {
-        let disk = &*self.shared.disk;
-        let bases = segment_bases(disk, &copy.path)?;
-        for pair in bases.windows(2) {
-            let rewritten = Deletion::Rewritten { below: pair[1], high_watermark };
-            if rewritten.is_safe() {
-                remove_records(disk, &copy.path.join(file_name(pair[0], ".log")), rewritten)?;
-            }
-        }
-        Ok(())
+    /// Returns the base offset of a damaged copy's last segment, or 0 if it has none or cannot be listed.
+    pub fn damaged_copy_reach(&self, copy: &DamagedCopy) -> i64 {
+        segment_bases(&*self.shared.disk, &copy.path).ok().and_then(|mut bases| bases.pop()).unwrap_or(0)
     }
 
     /// Deletes a damaged copy.
@@ -119,6 +111,20 @@ impl LogDir {
 impl PartitionLog {
     fn root(&self) -> &Path {
         self.dir.parent().unwrap_or(&self.dir)
+    }
+
+    /// Deletes the segments of this log's damaged copies that end at or below its `high_watermark`.
+    pub fn trim_damaged_copies(&self, high_watermark: i64) -> Result<(), StorageError> {
+        let disk = &*self.shared.disk;
+        for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
+            for pair in segment_bases(disk, &copy)?.windows(2) {
+                let rewritten = Deletion::Rewritten { below: pair[1], high_watermark };
+                if rewritten.is_safe() {
+                    remove_records(disk, &copy.join(file_name(pair[0], ".log")), rewritten)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns intact batches that directly follow the log end offset, read from the damaged copies of this log that

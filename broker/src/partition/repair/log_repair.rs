@@ -287,15 +287,11 @@ impl Partitions {
         for copy in dir.log_dir.damaged_copies().unwrap_or_default() {
             let (Some(topic), index) = (image.topic(&copy.partition.topic), copy.partition.index) else { continue };
             let Some(state) = topic.partition(index).filter(|state| state.replicas.len() > 1) else { continue };
-            if let Some(partition) =
-                self.get_open(topic.id, index).filter(|partition| partition.log().damage().is_empty())
-                && let Err(error) = dir.log_dir.trim_damaged_copy(&copy, partition.high_watermark())
-            {
-                warn!(dir = %copy.path.display(), %error, "cannot remove the repaired part of a damaged copy");
-            }
+            self.get_open(topic.id, index).inspect(|partition| partition.trim_damaged_copies());
             remains.extend((state.isr.len() >= 2).then_some((copy, &state.isr)));
         }
-        remains.sort_by_key(|(_, isr)| !isr.contains(&self.node_id));
+        // Of two copies, the shorter one is from an interrupted repair, and so came from the leader.
+        remains.sort_by_cached_key(|(copy, isr)| (!isr.contains(&self.node_id), dir.log_dir.damaged_copy_reach(copy)));
         for (copy, isr) in remains {
             if !isr.contains(&self.node_id) && !dir.space.is_rejecting_writes() && !dir.space.is_near_reserve(1) {
                 return;
@@ -308,6 +304,18 @@ impl Partitions {
                 }
                 Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
             }
+        }
+    }
+}
+
+impl Partition {
+    /// When disk space is low, removes what this replica has fetched again from its damaged copies. Blocks on the disk.
+    pub(in crate::partition) fn trim_damaged_copies(&self) {
+        if self.dir().space.is_scarce()
+            && self.log().damage().is_empty()
+            && let Err(error) = self.log().trim_damaged_copies(self.high_watermark())
+        {
+            warn!(partition = %self, %error, "cannot remove the repaired part of a damaged copy; check the disk");
         }
     }
 }

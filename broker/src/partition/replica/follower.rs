@@ -153,12 +153,18 @@ impl Partition {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
             FollowerStep::Append { max_epoch } => {
+                let (active_base, _) = self.log().active_segment();
                 let appended = self.append_fetched(batches, max_epoch, epoch_starts);
                 if matches!(&appended, Err(AppendError::Storage(error)) if error.is_disk_full()) {
                     // Only the leader's deletions free space here.
                     self.advance_offsets(follower)?;
                 }
                 appended?;
+                if self.log().active_segment().0 > active_base {
+                    // A repair that waited for the periodic check would fill the disk each time.
+                    self.advance_offsets(follower)?;
+                    self.trim_damaged_copies();
+                }
             }
             FollowerStep::Dispute(offset) => {
                 let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
