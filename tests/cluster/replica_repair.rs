@@ -110,6 +110,9 @@ async fn lagging_replica_is_not_elected_while_the_in_sync_ones_lack_their_direct
         nodes.stop(id);
         fs::rename(partition_dir(&nodes, id), away.path().join(id.to_string())).unwrap();
     }
+    // A replica that is empty while the metadata names a leader may fetch a part, so its records would prove nothing later.
+    nodes.restart_some(&[1, 3]);
+    nodes.until_partitions(3, TOPIC, |partitions| partitions[0].leader == -1).await;
     nodes.restart_all();
     nodes.up[&3].await_line(&["ERROR", "in-sync brokers [1, 2] have lost their data"]);
     for id in [2, 1] {
