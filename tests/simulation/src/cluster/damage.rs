@@ -240,10 +240,11 @@ fn alter(world: &World, path: &Path, damage: Damage, limit_bytes: u64) -> io::Re
         // A cut between two batches would be an undetectable rollback, and so would one that the journal fills in part.
         Damage::CutFile => {
             let has_journal = path.ancestors().any(|dir| dir.join("ottla-journal").exists());
-            position = position.max(starts.last().copied().filter(|_| has_journal).unwrap_or(0));
-            // An earlier cut may have left part of a batch, which is the evidence of that cut.
+            // An earlier cut may have left part of a batch, which is the evidence of that cut, and then is the last batch.
             let whole_bytes: usize = batches(&bytes).map_while(Result::ok).map(|batch| batch.size_bytes()).sum();
-            let is_boundary = starts.contains(&position) || kind_of(path) == ".log" && position == whole_bytes as u64;
+            let partial_start = Some(whole_bytes as u64).filter(|start| kind_of(path) == ".log" && *start < length);
+            position = position.max(partial_start.or(starts.last().copied()).filter(|_| has_journal).unwrap_or(0));
+            let is_boundary = starts.contains(&position) || partial_start == Some(position);
             file.set_len(position + u64::from(is_boundary)).map(|()| String::new())?
         }
         Damage::ZeroedBlocks => {
