@@ -44,6 +44,18 @@ fn with_separate_metadata(id: i32) -> Command {
     command
 }
 
+async fn create_partition(nodes: &TestCluster, replicas: &[i32]) {
+    create_assigned_topic(&nodes.client().await, TOPIC, &[replicas]).await;
+    nodes.until_in_sync(1, TOPIC).await;
+}
+
+async fn produce(nodes: &TestCluster, count: usize) {
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
+    for _ in 0..count {
+        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
+    }
+}
+
 fn dir_on_small_disk(nodes: &TestCluster) -> String {
     format!("/proc/{}/root{}", nodes.up[&SMALL_DISK_NODE].pid(), nodes.data_dirs()[&SMALL_DISK_NODE].display())
 }
@@ -144,17 +156,10 @@ async fn deleting_records_frees_a_full_follower_that_is_behind() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletion_beyond_its_log_end_frees_a_follower_without_any_space() {
     let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &["min.insync.replicas=2"]);
-    let cluster = nodes.client().await;
-    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
-    nodes.until_in_sync(1, TOPIC).await;
-    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
-    for _ in 0..20 {
-        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
-    }
+    create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
+    produce(&nodes, 20).await;
     std::fs::write(format!("{}/filler", dir_on_small_disk(&nodes)), vec![1; DISK_BYTES]).unwrap_err();
-    for _ in 0..20 {
-        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
-    }
+    produce(&nodes, 20).await;
     nodes.until_partitions(1, TOPIC, |partitions| !partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
     run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before 39"));
     nodes.until_in_sync(1, TOPIC).await;
@@ -171,15 +176,10 @@ fn doctor_reports_a_disk_without_inodes_as_full() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_a_deletion_cannot_free_does_not_hold_it_up() {
     let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &["min.insync.replicas=2"]);
-    let cluster = nodes.client().await;
-    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
-    nodes.until_in_sync(1, TOPIC).await;
+    create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
     let filler = format!("{}/filler", dir_on_small_disk(&nodes));
     std::fs::write(&filler, vec![1; DISK_BYTES]).unwrap_err();
-    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
-    for _ in 0..20 {
-        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
-    }
+    produce(&nodes, 20).await;
     nodes.until_partitions(1, TOPIC, |partitions| !partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
     run(&nodes.up[&1].address, &format!("topic purge {TOPIC} --partition 0 --before 19"));
     std::fs::remove_file(filler).unwrap();
@@ -190,13 +190,8 @@ async fn follower_that_a_deletion_cannot_free_does_not_hold_it_up() {
 async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_again() {
     let settings = ["min.insync.replicas=2", "log.segment.bytes=1048576", "ottla.log.scrub.interval.ms=200"];
     let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
-    let cluster = nodes.client().await;
-    create_assigned_topic(&cluster, TOPIC, &[&[1, SMALL_DISK_NODE, 3]]).await;
-    nodes.until_in_sync(1, TOPIC).await;
-    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
-    for _ in 0..DISK_BYTES / 2 / RECORD_BYTES {
-        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
-    }
+    create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
+    produce(&nodes, DISK_BYTES / 2 / RECORD_BYTES).await;
     let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", dir_on_small_disk(&nodes));
     OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
     let node = &nodes.up[&SMALL_DISK_NODE];
@@ -209,14 +204,10 @@ async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_a
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletion_up_to_its_log_end_frees_a_full_follower_of_a_later_leader() {
     let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &["min.insync.replicas=1"]);
-    let cluster = nodes.client().await;
-    create_assigned_topic(&cluster, TOPIC, &[&[1, 3, SMALL_DISK_NODE]]).await;
-    nodes.until_in_sync(1, TOPIC).await;
-    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
-    for _ in 0..20 {
-        producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap();
-    }
+    create_partition(&nodes, &[1, 3, SMALL_DISK_NODE]).await;
+    produce(&nodes, 20).await;
     std::fs::write(format!("{}/filler", dir_on_small_disk(&nodes)), vec![1; DISK_BYTES]).unwrap_err();
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
     nodes.stop(1);
     let end = producer.send(TOPIC, 0, &[current_record_of_size(RECORD_BYTES)]).await.unwrap().base_offset;
     nodes.until_partitions(3, TOPIC, |partitions| partitions[0].isr == [3]).await;
