@@ -113,10 +113,18 @@ impl PartitionLog {
         self.dir.parent().unwrap_or(&self.dir)
     }
 
-    /// Deletes the segments of this log's damaged copies that end at or below its `high_watermark`.
+    /// A copy with this log's name may be from a deleted topic, or from one whose long name is shortened alike.
+    fn owns(&self, copy: &Path) -> Result<bool, StorageError> {
+        Ok(partition_metadata::read(&*self.shared.disk, copy)? == Some(self.topic_id))
+    }
+
+    /// Deletes the segments of this log's damaged copies whose offsets it has flushed again, up to its `high_watermark`.
     pub fn trim_damaged_copies(&self, high_watermark: i64) -> Result<(), StorageError> {
-        let disk = &*self.shared.disk;
+        let (disk, high_watermark) = (&*self.shared.disk, high_watermark.min(self.durable_offset()));
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
+            if !self.owns(&copy)? {
+                continue;
+            }
             for pair in segment_bases(disk, &copy)?.windows(2) {
                 let rewritten = Deletion::Rewritten { below: pair[1], high_watermark };
                 if rewritten.is_safe() {
@@ -133,7 +141,7 @@ impl PartitionLog {
     pub fn salvage_next_batches(&self) -> Result<Bytes, StorageError> {
         let disk = &*self.shared.disk;
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.iter().rev() {
-            if partition_metadata::read(disk, copy)? != Some(self.topic_id) {
+            if !self.owns(copy)? {
                 continue;
             }
             let batches = self.batches_after_end(copy)?;
@@ -151,7 +159,7 @@ impl PartitionLog {
     pub fn damaged_copy_end_offset(&self) -> Result<i64, StorageError> {
         let (disk, mut end_offset) = (&*self.shared.disk, 0);
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
-            if partition_metadata::read(disk, &copy)? != Some(self.topic_id) {
+            if !self.owns(&copy)? {
                 continue;
             }
             let end = IntactEnd::read(disk, &copy)?;

@@ -235,6 +235,27 @@ fn intact_batches_are_salvaged_from_a_damaged_copy() {
 }
 
 #[test]
+fn damaged_copy_is_trimmed_only_by_flushed_records_of_its_topic() {
+    for (id, is_flushed, is_trimmed) in [(1, true, true), (1, false, false), (2, true, false)] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        populate_log(&disk, path.path());
+        let dir = open_dir(&disk, path.path());
+        let copy = dir.set_aside_damaged(&partition(0)).unwrap().unwrap();
+        let paths = || fs::read_dir(&copy).unwrap().map(|entry| entry.unwrap().path());
+        let segment_count = || paths().filter(|path| path.to_string_lossy().ends_with(".log")).count();
+        let before = segment_count();
+        let log = dir.open_log(&partition(0), topic_id(id), config()).unwrap();
+        append(&log, plain_batch(END as usize, 0, b"v")).unwrap();
+        if is_flushed {
+            log.flush().unwrap();
+        }
+        log.trim_damaged_copies(END).unwrap();
+        assert!(before > 1);
+        assert_eq!(segment_count(), if is_trimmed { 1 } else { before }, "topic {id}, flushed: {is_flushed}");
+    }
+}
+
+#[test]
 fn only_the_newest_damaged_copies_are_kept() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let dir = open_dir(&disk, path.path());

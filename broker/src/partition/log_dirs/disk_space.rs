@@ -72,6 +72,11 @@ impl DiskSpace {
         rustix::fs::statvfs(&self.path).is_ok_and(|stat| stat.f_files > 0 && stat.f_favail < INODES_MIN)
     }
 
+    /// Whether the next roll may fail unless files are removed first. Queries the file system.
+    pub(crate) fn lacks_space_or_inodes(&self) -> bool {
+        self.is_scarce() || self.lacks_inodes()
+    }
+
     /// How much tiered topics may grow before they must evict segments; negative if they must now. Eviction starts well
     /// before space is scarce, which leaves time for uploads. Queries the file system.
     pub(in crate::partition) fn tiered_headroom_bytes(&self) -> i64 {

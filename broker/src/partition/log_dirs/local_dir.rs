@@ -95,7 +95,7 @@ impl LocalDir {
     }
 
     pub(in crate::partition) fn try_remove_deleted(&self) -> Result<(), StorageError> {
-        if self.log_dir.next_removal().is_some() && (self.space.is_scarce() || self.space.lacks_inodes()) {
+        if self.log_dir.next_removal().is_some() && self.space.lacks_space_or_inodes() {
             return self.log_dir.remove_all_deleted();
         }
         self.log_dir.remove_deleted()

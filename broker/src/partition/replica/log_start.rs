@@ -89,7 +89,7 @@ impl Partition {
         follower: &PartitionFollower,
     ) -> Result<(), AppendError> {
         let (log, dir) = (self.log(), self.dir());
-        if dir.space.is_scarce() || dir.space.lacks_inodes() {
+        if dir.space.lacks_space_or_inodes() {
             // Emptied at `leader_start`, the log would pass without a reset. That is right only if its records stayed committed.
             let limit = leader_start - i64::from(follower.may_follow_unclean_leader());
             self.follow_log_start(self.high_watermark().min(limit).max(log.log_start_offset()), leader_start)?;
