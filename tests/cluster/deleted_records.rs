@@ -401,3 +401,22 @@ async fn compacted_logs_that_are_all_damaged_are_mixed_only_where_the_leader_is(
     assert_keys_after_failover_to_node_3(&mut nodes).await;
     assert!(nodes.node(3).log().contains("keys that were deleted may return"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_copy_of_a_compacted_log_is_not_used_while_a_replica_is_down() {
+    let mut nodes = one_partition::prepare(&[COMPACTION, &["ottla.tail.cache.bytes=0"]].concat());
+    one_partition::start(&mut nodes).await;
+    send(&nodes, "kept", Some(100)).await;
+    nodes.node(3).stop();
+    until_state(&mut nodes, 1, |leader, isr| leader == 1 && isr.len() == 2).await;
+    nodes.node(2).kill();
+    let log = |id| nodes.nodes[&id].data_dir.join(format!("{TOPIC}-0"));
+    fs::rename(log(2), log(2).with_extension(format!("{:032x}-damaged", 1))).unwrap();
+    overwrite(&log(1).join(format!("{:020}.log", 0)), 70);
+    nodes.node(2).start();
+    one_partition::until_logged(&mut nodes, 2, "waiting for a replica that may be intact").await;
+    nodes.node(3).start();
+    until_state(&mut nodes, 3, |leader, isr| leader == 3 && isr.contains(&2)).await;
+    assert!(latest_values(&nodes).await["kept"]);
+    assert!(!nodes.node(2).log().contains("keys that were deleted may return"));
+}

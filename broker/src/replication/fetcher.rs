@@ -495,6 +495,13 @@ impl ReplicaFetcher {
     /// moved aside during a repair. Returns whether any were appended.
     async fn salvage(&mut self, partition: &Arc<Partition>, position: FetchPosition) -> bool {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
+        // An old batch of a compacted log can bring back a deleted key, which an intact replica would not.
+        if let Some(broker) = inactive_replica(&self.cluster, partition).filter(|_| partition.log().expects_gaps()) {
+            if partition.postpone_mixing() || followed.errors.failures == 0 {
+                warn!(%partition, broker, "the leader cannot read its log; waiting for a replica that may be intact; start that broker, or remove it from the cluster");
+            }
+            return false;
+        }
         if !partition.may_mix_logs(position.fetch.leader_epoch)
             || followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset)
         {
@@ -584,6 +591,13 @@ fn to_fetched_partition(
     // keep the whole response buffer in memory.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };
     FetchedPartition::new(partition, position, response, batches)
+}
+
+/// A registered broker that has a replica of the partition, and is down.
+fn inactive_replica(cluster: &Cluster, partition: &Partition) -> Option<i32> {
+    let (image, (topic_id, index)) = (cluster.image(), partition.key());
+    let mut replicas = image.topic_by_id(topic_id)?.partition(index)?.replicas.iter().copied();
+    replicas.find(|id| image.broker(*id).is_some() && !image.is_active(*id))
 }
 
 #[cfg(test)]

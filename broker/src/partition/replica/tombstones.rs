@@ -70,6 +70,11 @@ impl Partition {
         !self.log().expects_gaps() || since.elapsed() >= INTACT_LEADER_WAIT
     }
 
+    /// Starts the wait of `may_mix_logs` again. Returns whether it had begun.
+    pub(crate) fn postpone_mixing(&self) -> bool {
+        lock(&self.tombstones.damaged_leader).take().is_some()
+    }
+
     /// Lets the records of a damaged `leader` follow this replica's own.
     pub(crate) fn mix_logs(&self, leader: i32) {
         self.tombstones.only_source.store(leader, Ordering::Release);
