@@ -4,14 +4,16 @@ use std::cell::Cell;
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
+use std::time::Duration;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
 use test_support::backup::{assert_fails, run};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
+use test_support::http_client::get;
 use test_support::topics::current_record_of_size;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker_failover::{PARTITIONS, TOPIC};
 use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
@@ -58,6 +60,11 @@ async fn produce(nodes: &TestCluster, count: usize) {
 
 fn dir_on_small_disk(nodes: &TestCluster) -> String {
     format!("/proc/{}/root{}", nodes.up[&SMALL_DISK_NODE].pid(), nodes.data_dirs()[&SMALL_DISK_NODE].display())
+}
+
+fn damage_small_disk(nodes: &TestCluster) {
+    let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", dir_on_small_disk(nodes));
+    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -192,13 +199,32 @@ async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_a
     let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
     create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
     produce(&nodes, DISK_BYTES / 2 / RECORD_BYTES).await;
-    let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", dir_on_small_disk(&nodes));
-    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
+    damage_small_disk(&nodes);
     let node = &nodes.up[&SMALL_DISK_NODE];
     node.await_line(&["replica repaired"]);
     let log = node.log();
     let (during_repair, _) = log.split_once("replica repaired").unwrap();
     assert!(!during_repair.contains("the disk is nearly full"), "it removed the copy or rejected writes: {log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_copy_is_kept_on_a_full_disk_while_the_other_replicas_are_down() {
+    let settings = ["min.insync.replicas=2", "ottla.log.scrub.interval.ms=200"];
+    let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
+    produce(&nodes, 2).await;
+    damage_small_disk(&nodes);
+    nodes.up[&SMALL_DISK_NODE].await_line(&["replica repaired"]);
+    [1, 3].into_iter().for_each(|id| nodes.kill(id));
+    let (address, started) = (nodes.up[&SMALL_DISK_NODE].http_address(), Instant::now());
+    while get(&address, "/readyz").status == 200 {
+        assert!(started.elapsed() < DEADLINE, "the broker's lease never expired");
+        sleep(Duration::from_millis(20)).await;
+    }
+    std::fs::write(format!("{}/filler", dir_on_small_disk(&nodes)), vec![1; DISK_BYTES]).unwrap_err();
+    nodes.up[&SMALL_DISK_NODE].await_line(&["the disk is full, but a damaged copy is kept"]);
+    nodes.restart_all();
+    nodes.up[&SMALL_DISK_NODE].await_line(&["removed a damaged copy"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use client::{Acks, Producer};
 use protocol::records::Codec;
+use test_support::backup::run;
 use test_support::broker_process::DEADLINE;
 use test_support::http_client::get;
 use test_support::partition_reader::read_partition;
@@ -121,6 +122,24 @@ async fn lagging_replica_is_not_elected_while_the_in_sync_ones_lack_their_direct
     }
     nodes.restart_all();
     assert_healed(nodes, records).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_in_sync_keeps_two_damaged_copies_until_its_topic_is_deleted() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    produce(&nodes, 1).await;
+    nodes.stop(2);
+    let log = partition_dir(&nodes, 2);
+    let copies = [0, 1, 2].map(|number| log.with_extension(format!("{number:032x}-damaged")));
+    assert!(copies.iter().all(|copy| Command::new("cp").arg("-a").args([&log, copy]).status().unwrap().success()));
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["removed a damaged copy: newer ones are kept"]);
+    assert_eq!(copies.each_ref().map(|copy| copy.exists()), [false, true, true]);
+    run(&nodes.up[&1].address, &format!("kafka-topics --delete --topic {TOPIC}"));
+    for copy in &copies[1..] {
+        nodes.up[&2].await_line(&["its topic was deleted", copy.to_str().unwrap()]);
+        assert!(!copy.exists());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

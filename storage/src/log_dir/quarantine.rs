@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use protocol::Uuid;
 
 use super::intact_end::IntactEnd;
-use super::retired_dirs::{aside_name, is_aside_name};
+use super::retired_dirs::{aside_name, is_aside_name, may_have_records};
 use super::{LogDir, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
@@ -24,8 +25,7 @@ use crate::{Deletion, removal};
 
 const DAMAGED_SUFFIX: &str = "-damaged";
 const TRUNCATED_SUFFIX: &str = "-truncated";
-/// The maximum number of damaged logs, and of copies of truncated records, kept per partition. The oldest copy is
-/// removed first.
+/// The maximum number of copies of truncated records that are kept per partition. The oldest copy is removed first.
 const COPIES_MAX: usize = 2;
 /// `salvage_next_batches` stops after this many bytes. That is enough for a follower to reach the leader's next offset
 /// index entry, from which the leader can read past the damage in its own log.
@@ -67,9 +67,9 @@ fn partition_copies(
     Ok(copies.filter(|copy| Some(&copy.partition) == shortened.as_ref()).map(|copy| copy.path).collect())
 }
 
-/// Removes the oldest copies, so that one more fits within `COPIES_MAX`.
-fn remove_oldest(disk: &dyn Disk, root: &Path, partition: &TopicPartition, suffix: &str) -> Result<(), StorageError> {
-    let copies = partition_copies(disk, root, partition, suffix)?;
+/// Removes the oldest copies of truncated records, so that one more fits within `COPIES_MAX`.
+fn remove_oldest(disk: &dyn Disk, root: &Path, partition: &TopicPartition) -> Result<(), StorageError> {
+    let copies = partition_copies(disk, root, partition, TRUNCATED_SUFFIX)?;
     copies.iter().rev().enumerate().skip(COPIES_MAX - 1).try_for_each(|(newer_count, path)| {
         removal::remove_dir(disk, path, Deletion::Superseded { newer_count }).map_err(StorageError::io("remove", path))
     })
@@ -83,7 +83,14 @@ impl LogDir {
         let kept = match disk.list(&self.partition_dir(partition)) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             _ => {
-                remove_oldest(disk, &self.path, partition, DAMAGED_SUFFIX)?;
+                // If the new log never opens, each attempt sets aside an empty directory.
+                for copy in partition_copies(disk, &self.path, partition, DAMAGED_SUFFIX)? {
+                    let empty =
+                        Deletion::Stray { may_have_records: may_have_records(disk, &copy), is_name_reused: false };
+                    if empty.is_safe() {
+                        removal::remove_dir(disk, &copy, empty).map_err(StorageError::io("remove", &copy))?;
+                    }
+                }
                 Some(self.rename_aside(partition, DAMAGED_SUFFIX, Duration::ZERO)?)
             }
         };
@@ -91,9 +98,14 @@ impl LogDir {
         Ok(kept)
     }
 
-    /// Lists the damaged logs that were set aside.
+    /// Lists the damaged logs that were set aside, each partition's oldest first.
     pub fn damaged_copies(&self) -> Result<Vec<DamagedCopy>, StorageError> {
         list_copies(&*self.shared.disk, &self.path, DAMAGED_SUFFIX)
+    }
+
+    /// Returns the ID of a damaged copy's topic, if it can be read.
+    pub fn damaged_copy_topic_id(&self, copy: &DamagedCopy) -> Option<Uuid> {
+        partition_metadata::read(&*self.shared.disk, &copy.path).ok().flatten()
     }
 
     /// Returns the base offset of a damaged copy's last segment, or 0 if it has none or cannot be listed.
@@ -102,9 +114,8 @@ impl LogDir {
     }
 
     /// Deletes a damaged copy.
-    pub fn remove_damaged_copy(&self, copy: &DamagedCopy, in_sync_replicas: usize) -> Result<(), StorageError> {
-        removal::remove_dir(&*self.shared.disk, &copy.path, Deletion::Repaired { in_sync_replicas })
-            .map_err(StorageError::io("remove", &copy.path))
+    pub fn remove_damaged_copy(&self, copy: &DamagedCopy, deletion: Deletion<'_>) -> Result<(), StorageError> {
+        removal::remove_dir(&*self.shared.disk, &copy.path, deletion).map_err(StorageError::io("remove", &copy.path))
     }
 }
 
@@ -215,7 +226,7 @@ impl PartitionLog {
     /// On a read or write error, the incomplete copy is removed.
     pub fn copy_tail(&self, offset: i64) -> Result<PathBuf, ReadError> {
         let (disk, offset) = (&*self.shared.disk, offset.max(self.log_start_offset()));
-        remove_oldest(disk, self.root(), &self.partition, TRUNCATED_SUFFIX)?;
+        remove_oldest(disk, self.root(), &self.partition)?;
         let dir = self.root().join(aside_name(&self.partition, TRUNCATED_SUFFIX));
         disk.create_dir(&dir).map_err(StorageError::io("create", &dir))?;
         let path = dir.join(file_name(offset, ".log"));

@@ -198,7 +198,7 @@ pub(super) fn is_aside_name(name: &str, suffix: &str) -> bool {
 
 /// Whether a partition directory may contain records; true if it cannot be read. A crash during creation leaves no
 /// segments or only empty segments.
-fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
+pub(super) fn may_have_records(disk: &dyn Disk, dir: &Path) -> bool {
     let is_non_empty =
         |name: &str| disk.open(&dir.join(name), false).and_then(|file| file.is_empty()).map(|empty| !empty);
     // After an interrupted compaction, a `.swap` file holds the records of all the segments that it replaces.

@@ -256,17 +256,20 @@ fn damaged_copy_is_trimmed_only_by_flushed_records_of_its_topic() {
 }
 
 #[test]
-fn only_the_newest_damaged_copies_are_kept() {
+fn setting_a_log_aside_removes_only_empty_damaged_copies() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let dir = open_dir(&disk, path.path());
     let mut copies = Vec::new();
-    for _ in 0..4 {
+    for has_records in [true, true, false, true, true] {
         let log = open(&dir).unwrap();
         assert_eq!(append(&log, plain_batch(1, 0, b"v")).unwrap().base_offset, 0);
         dir.release_log(&log);
-        copies.push(dir.set_aside_damaged(&partition(0)).unwrap().unwrap());
+        if !has_records {
+            fs::remove_file(&files(path.path(), ".log")[0]).unwrap();
+        }
+        copies.extend(dir.set_aside_damaged(&partition(0)).unwrap().filter(|_| has_records));
     }
-    assert_eq!(dir.damaged_copies().unwrap().into_iter().map(|copy| copy.path).collect::<Vec<_>>(), copies[2..]);
+    assert_eq!(dir.damaged_copies().unwrap().into_iter().map(|copy| copy.path).collect::<Vec<_>>(), copies);
 }
 
 #[test]

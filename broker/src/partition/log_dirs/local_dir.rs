@@ -13,6 +13,7 @@ use crate::config::BrokerConfig;
 use crate::mutex::lock;
 use crate::partition::flushing::journal::JournalSignals;
 use crate::partition::flushing::pacer::Pacer;
+use crate::partition::repair::damaged_copies::DamagedCopies;
 use crate::partition::{DiskSpace, Flusher, TotalRetention};
 
 /// An open log directory.
@@ -30,6 +31,7 @@ pub(crate) struct LocalDir {
     pub(in crate::partition) journal_signals: JournalSignals,
     /// The position in the list of open logs at which the next `check_files` call begins.
     pub(in crate::partition) next_file_check: Mutex<usize>,
+    pub(in crate::partition) damaged_copies: DamagedCopies,
 }
 
 impl LocalDir {
@@ -53,6 +55,7 @@ impl LocalDir {
             checkpoint_due: Notify::new(),
             journal_signals: JournalSignals::new(journal_bytes),
             next_file_check: Mutex::default(),
+            damaged_copies: DamagedCopies::default(),
         }))
     }
 

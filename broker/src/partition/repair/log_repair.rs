@@ -12,7 +12,7 @@ use std::sync::Arc;
 use protocol::{ErrorCode, Uuid};
 use rustix::io::Errno;
 use state::cluster::{Loss, NO_LEADER, Topic};
-use storage::{LogDir, StorageError, TopicPartition};
+use storage::{StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
 use crate::disk_pool::{self, WriterClass};
@@ -155,7 +155,7 @@ impl Partitions {
         // If the log only lost its tail, prepare it to open with its remaining records. That reads the last segment,
         // which is slow, so do it before `reopen` takes the lock that leadership changes need.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
-        match self.reopen(log_dir, key, stage) {
+        match self.reopen(dir, key, stage) {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
                 self.replication_queues().notify_leaders_changed();
@@ -192,7 +192,7 @@ impl Partitions {
 
     /// Reopens an offline log, or replaces it with an empty log. Returns false if the repair must wait until another
     /// replica leads the partition.
-    fn reopen(&self, log_dir: &LogDir, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
+    fn reopen(&self, dir: &LocalDir, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
         let _image_lock = lock(&self.last_applied);
         let image = self.image();
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
@@ -206,12 +206,12 @@ impl Partitions {
         let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
         let is_damaged = matches!(stage, RepairStage::Unreadable { is_damaged: true, .. });
         if has_source && (is_damaged || is_corrupt) {
-            self.replace_log(log_dir, topic, key.1)?;
-        } else if is_damaged && !log_dir.is_loss_accepted(&topic_partition(topic, key.1)) {
+            self.replace_log(dir, topic, key.1)?;
+        } else if is_damaged && !dir.log_dir.is_loss_accepted(&topic_partition(topic, key.1)) {
             return Ok(false);
         } else {
             match self.try_open_log(topic, key.1) {
-                Err(error) if has_source && is_damage(&error) => self.replace_log(log_dir, topic, key.1)?,
+                Err(error) if has_source && is_damage(&error) => self.replace_log(dir, topic, key.1)?,
                 opened => drop(opened?),
             }
         }
@@ -220,9 +220,11 @@ impl Partitions {
     }
 
     /// Sets a damaged log aside and opens an empty one.
-    fn replace_log(&self, log_dir: &LogDir, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
+    fn replace_log(&self, dir: &LocalDir, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
         let partition = topic_partition(topic, index);
-        if let Some(copy) = log_dir.set_aside_damaged(&partition)? {
+        let copy = dir.log_dir.set_aside_damaged(&partition);
+        dir.damaged_copies.on_set_aside();
+        if let Some(copy) = copy? {
             warn!(%partition, copy = %copy.display(), "damaged log set aside; fetching the partition again from its leader");
         }
         lock(&self.repairs.corrupt).remove(&(topic.id, index));
@@ -273,49 +275,6 @@ impl Partitions {
             let Some(topic) = image.topic_by_id(key.0) else { continue };
             self.take_offline(key);
             self.mark_offline(topic, key.1, &error);
-        }
-    }
-
-    /// When disk space is low, removes what has been fetched again, and so verified, from the damaged logs that were moved
-    /// aside: the other replicas may be damaged where a copy is intact. If two replicas are in sync, the rest goes once this is
-    /// one of them, or if the disk is still full. Blocks on the disk.
-    pub(in crate::partition) fn reclaim_damaged_copies(&self, dir: &LocalDir) {
-        if !dir.space.is_scarce() {
-            return;
-        }
-        let (image, mut remains) = (self.image(), Vec::new());
-        for copy in dir.log_dir.damaged_copies().unwrap_or_default() {
-            let (Some(topic), index) = (image.topic(&copy.partition.topic), copy.partition.index) else { continue };
-            let Some(state) = topic.partition(index).filter(|state| state.replicas.len() > 1) else { continue };
-            self.get_open(topic.id, index).inspect(|partition| partition.trim_damaged_copies());
-            remains.extend((state.isr.len() >= 2).then_some((copy, &state.isr)));
-        }
-        // Of two copies, the shorter one is from an interrupted repair, and so came from the leader.
-        remains.sort_by_cached_key(|(copy, isr)| (!isr.contains(&self.node_id), dir.log_dir.damaged_copy_reach(copy)));
-        for (copy, isr) in remains {
-            if !isr.contains(&self.node_id) && !dir.space.is_rejecting_writes() && !dir.space.is_near_reserve(1) {
-                return;
-            }
-            let removed = dir.log_dir.remove_damaged_copy(&copy, isr.len());
-            let dir = copy.path.display();
-            match removed {
-                Ok(()) => {
-                    warn!(%dir, "removed a damaged copy: the disk is nearly full, and other replicas are in sync")
-                }
-                Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
-            }
-        }
-    }
-}
-
-impl Partition {
-    /// When disk space is low, removes what this replica has fetched again from its damaged copies. Blocks on the disk.
-    pub(in crate::partition) fn trim_damaged_copies(&self) {
-        if self.dir().space.is_scarce()
-            && self.log().damage().is_empty()
-            && let Err(error) = self.log().trim_damaged_copies(self.high_watermark())
-        {
-            warn!(partition = %self, %error, "cannot remove the repaired part of a damaged copy; check the disk");
         }
     }
 }
