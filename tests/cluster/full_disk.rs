@@ -12,6 +12,7 @@ use test_support::backup::{assert_fails, run};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
 use test_support::http_client::get;
+use test_support::partition_reader::read_partition;
 use test_support::topics::current_record_of_size;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -62,9 +63,16 @@ fn dir_on_small_disk(nodes: &TestCluster) -> String {
     format!("/proc/{}/root{}", nodes.up[&SMALL_DISK_NODE].pid(), nodes.data_dirs()[&SMALL_DISK_NODE].display())
 }
 
-fn damage_small_disk(nodes: &TestCluster) {
-    let segment = format!("{}/{TOPIC}-0/00000000000000000000.log", dir_on_small_disk(nodes));
-    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", 1_000).unwrap();
+fn damage(log_dir: &str, position: usize) {
+    let segment = format!("{log_dir}/{TOPIC}-0/00000000000000000000.log");
+    OpenOptions::new().write(true).open(segment).unwrap().write_all_at(b"damage", position as u64).unwrap();
+}
+
+/// What remains is within the reserve, and enough for the metadata.
+fn fill_to_reserve(nodes: &TestCluster) {
+    let dir = dir_on_small_disk(nodes);
+    let free = rustix::fs::statvfs(&dir).map(|stat| stat.f_bavail * stat.f_frsize).unwrap();
+    std::fs::write(format!("{dir}/filler"), vec![1; free as usize - (2 << 20)]).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -100,10 +108,7 @@ async fn leader_whose_disk_another_program_has_filled_transfers_leadership() {
     nodes.until_in_sync(1, TOPIC).await;
     let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
     producer.send(TOPIC, 0, &[current_record_of_size(1)]).await.unwrap();
-    let dir = dir_on_small_disk(&nodes);
-    // What remains is within the reserve, and enough for the metadata.
-    let free = rustix::fs::statvfs(&dir).map(|stat| stat.f_bavail * stat.f_frsize).unwrap();
-    std::fs::write(format!("{dir}/filler"), vec![1; free as usize - (2 << 20)]).unwrap();
+    fill_to_reserve(&nodes);
     let started = Instant::now();
     while !nodes.up[&SMALL_DISK_NODE].log().contains("moved partition leadership") {
         assert!(started.elapsed() < DEADLINE, "small records never made the leader check its free space");
@@ -199,7 +204,7 @@ async fn damaged_log_that_does_not_fit_twice_is_kept_until_it_has_been_fetched_a
     let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
     create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
     produce(&nodes, DISK_BYTES / 2 / RECORD_BYTES).await;
-    damage_small_disk(&nodes);
+    damage(&dir_on_small_disk(&nodes), 1_000);
     let node = &nodes.up[&SMALL_DISK_NODE];
     node.await_line(&["replica repaired"]);
     let log = node.log();
@@ -213,7 +218,7 @@ async fn damaged_copy_is_kept_on_a_full_disk_while_the_other_replicas_are_down()
     let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
     create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
     produce(&nodes, 2).await;
-    damage_small_disk(&nodes);
+    damage(&dir_on_small_disk(&nodes), 1_000);
     nodes.up[&SMALL_DISK_NODE].await_line(&["replica repaired"]);
     [1, 3].into_iter().for_each(|id| nodes.kill(id));
     let (address, started) = (nodes.up[&SMALL_DISK_NODE].http_address(), Instant::now());
@@ -225,6 +230,64 @@ async fn damaged_copy_is_kept_on_a_full_disk_while_the_other_replicas_are_down()
     nodes.up[&SMALL_DISK_NODE].await_line(&["the disk is full, but a damaged copy is kept"]);
     nodes.restart_all();
     nodes.up[&SMALL_DISK_NODE].await_line(&["removed a damaged copy"]);
+}
+
+/// Damages the log on the small disk, after filling that disk so that nothing can be fetched again.
+async fn start_blocked_repair(damaged_peers: &[i32]) -> TestCluster {
+    let with_one_scrubber = |id| {
+        let mut command = with_separate_metadata(id);
+        command.env("OTTLA_LOG_SCRUB_BYTES_PER_SECOND", if id == SMALL_DISK_NODE { "50000000" } else { "0" });
+        command
+    };
+    let settings = ["min.insync.replicas=2", "ottla.tail.cache.bytes=0", "ottla.log.scrub.interval.ms=200"];
+    let nodes = TestCluster::prepared_with(3, with_one_scrubber).start_all(3, &settings);
+    create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
+    produce(&nodes, 10).await;
+    for id in damaged_peers {
+        damage(&nodes.data_dirs()[id].display().to_string(), 5 * RECORD_BYTES + 10_000);
+    }
+    fill_to_reserve(&nodes);
+    damage(&dir_on_small_disk(&nodes), 1_000);
+    nodes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_copy_that_blocks_its_repair_is_removed_if_the_leader_is_intact() {
+    let nodes = start_blocked_repair(&[]).await;
+    nodes.up[&SMALL_DISK_NODE].await_line(&["removed a damaged copy", "the leader has its records"]);
+    nodes.up[&SMALL_DISK_NODE].await_line(&["disk space recovered"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_copy_that_blocks_its_repair_is_kept_if_the_others_have_unnoticed_damage() {
+    let nodes = start_blocked_repair(&[1, 3]).await;
+    nodes.up[&SMALL_DISK_NODE].await_line(&["the disk is full, but a damaged copy is kept"]);
+    std::fs::remove_file(format!("{}/filler", dir_on_small_disk(&nodes))).unwrap();
+    nodes.up[&SMALL_DISK_NODE].await_line(&["copied it from the damaged log"]);
+    nodes.until_in_sync(1, TOPIC).await;
+    assert_eq!(read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records.len(), 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_copy_of_a_compacted_log_is_not_used_while_a_replica_is_full() {
+    let settings = ["min.insync.replicas=2", "ottla.tail.cache.bytes=0", "log.cleanup.policy=compact"];
+    let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
+    let record = [OutgoingRecord { key: Some("key".into()), ..current_record_of_size(RECORD_BYTES) }];
+    producer.send(TOPIC, 0, &record).await.unwrap();
+    let filler = format!("{}/filler", dir_on_small_disk(&nodes));
+    std::fs::write(&filler, vec![1; DISK_BYTES]).unwrap_err();
+    producer.send(TOPIC, 0, &record).await.unwrap();
+    nodes.kill(3);
+    let log = nodes.data_dirs()[&3].join(format!("{TOPIC}-0"));
+    std::fs::rename(&log, log.with_extension(format!("{:032x}-damaged", 1))).unwrap();
+    damage(&nodes.data_dirs()[&1].display().to_string(), 1_000);
+    nodes.restart_all();
+    nodes.up[&3].await_line(&["waiting for a replica that may be intact", "broker=2"]);
+    std::fs::remove_file(filler).unwrap();
+    nodes.up[&3].await_line(&["replica repaired"]);
+    assert!(!nodes.up[&3].log().contains("keys that were deleted may return"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -28,6 +28,7 @@ use super::leader_offsets::fetch_log_ranges;
 use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
 use super::tiered_start::{TierCheckWait, fetch_tiered_end, restore_tiered_producers};
+use super::unavailable_replicas::ReplicaCheck;
 use crate::clock::sleep_until_some;
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
@@ -66,6 +67,7 @@ struct FetchFailures {
     salvage_count: u32,
     gap_comparison: GapComparison,
     leader_check: LeaderCheck,
+    replica_check: ReplicaCheck,
     tier_check: TierCheckWait,
 }
 
@@ -496,11 +498,11 @@ impl ReplicaFetcher {
     async fn salvage(&mut self, partition: &Arc<Partition>, position: FetchPosition) -> bool {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
         // An old batch of a compacted log can bring back a deleted key, which an intact replica would not.
-        if let Some(broker) = inactive_replica(&self.cluster, partition).filter(|_| partition.log().expects_gaps()) {
-            if partition.postpone_mixing() || followed.errors.failures == 0 {
-                warn!(%partition, broker, "the leader cannot read its log; waiting for a replica that may be intact; start that broker, or remove it from the cluster");
-            }
-            return false;
+        if partition.log().expects_gaps()
+            && partition.dir().may_have_damaged_copies()
+            && followed.errors.replica_check.has_found_one(&self.cluster, partition, self.source).await
+        {
+            partition.postpone_mixing();
         }
         if !partition.may_mix_logs(position.fetch.leader_epoch)
             || followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset)
@@ -591,13 +593,6 @@ fn to_fetched_partition(
     // keep the whole response buffer in memory.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };
     FetchedPartition::new(partition, position, response, batches)
-}
-
-/// A registered broker that has a replica of the partition, and is down.
-fn inactive_replica(cluster: &Cluster, partition: &Partition) -> Option<i32> {
-    let (image, (topic_id, index)) = (cluster.image(), partition.key());
-    let mut replicas = image.topic_by_id(topic_id)?.partition(index)?.replicas.iter().copied();
-    replicas.find(|id| image.broker(*id).is_some() && !image.is_active(*id))
 }
 
 #[cfg(test)]

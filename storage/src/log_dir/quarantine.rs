@@ -2,7 +2,7 @@
 //! were truncated after an unclean leader election.
 
 use std::io::ErrorKind;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use protocol::Uuid;
 
 use super::intact_end::IntactEnd;
-use super::retired_dirs::{aside_name, is_aside_name, may_have_records};
+use super::retired_dirs::{DELETE_SUFFIX, aside_name, is_aside_name, may_have_records};
 use super::{LogDir, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
@@ -91,6 +91,8 @@ impl LogDir {
                         removal::remove_dir(disk, &copy, empty).map_err(StorageError::io("remove", &copy))?;
                     }
                 }
+                // Restores a damaged topic ID, without which the copy would be of no use.
+                drop(self.stored_topic_id(partition));
                 Some(self.rename_aside(partition, DAMAGED_SUFFIX, Duration::ZERO)?)
             }
         };
@@ -108,9 +110,17 @@ impl LogDir {
         partition_metadata::read(&*self.shared.disk, &copy.path).ok().flatten()
     }
 
-    /// Returns the base offset of a damaged copy's last segment, or 0 if it has none or cannot be listed.
-    pub fn damaged_copy_reach(&self, copy: &DamagedCopy) -> i64 {
-        segment_bases(&*self.shared.disk, &copy.path).ok().and_then(|mut bases| bases.pop()).unwrap_or(0)
+    /// Returns the base offsets of a damaged copy's first and last segment, or zeros if it has none or cannot be listed.
+    pub fn damaged_copy_bases(&self, copy: &DamagedCopy) -> RangeInclusive<i64> {
+        let bases = segment_bases(&*self.shared.disk, &copy.path).unwrap_or_default();
+        bases.first().copied().unwrap_or(0)..=bases.last().copied().unwrap_or(0)
+    }
+
+    /// Renames a damaged copy, so that [`LogDir::remove_deleted`] removes it.
+    pub fn retire_damaged_copy(&self, copy: &DamagedCopy, deletion: Deletion<'_>) -> Result<(), StorageError> {
+        removal::permit(&copy.path.display(), deletion)?;
+        let retired = self.path.join(aside_name(&copy.partition, DELETE_SUFFIX));
+        self.shared.disk.rename(&copy.path, &retired).map_err(StorageError::io("rename", &copy.path))
     }
 
     /// Deletes a damaged copy.
@@ -151,16 +161,17 @@ impl PartitionLog {
     /// get past an offset at which the leader's log is damaged.
     pub fn salvage_next_batches(&self) -> Result<Bytes, StorageError> {
         let disk = &*self.shared.disk;
+        let mut result = Ok(Bytes::new());
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.iter().rev() {
-            if !self.owns(copy)? {
-                continue;
-            }
-            let batches = self.batches_after_end(copy)?;
-            if !batches.is_empty() {
-                return Ok(batches.into());
+            match self.owns(copy).and_then(|is_own| if is_own { self.batches_after_end(copy) } else { Ok(Vec::new()) })
+            {
+                Ok(batches) if batches.is_empty() => {}
+                Ok(batches) => return Ok(batches.into()),
+                // An older copy may be readable.
+                Err(error) => result = Err(error),
             }
         }
-        Ok(Bytes::new())
+        result
     }
 
     /// Returns the offset after the last intact batch in this log's damaged copies, or 0. Reads the last segment of each.

@@ -223,10 +223,14 @@ fn intact_batches_are_salvaged_from_a_damaged_copy() {
     // Corrupt the length field of the second batch.
     flip_bit(&first, batch_bytes + 10, 3);
     let dir = open_dir(&disk, path.path());
-    dir.set_aside_damaged(&partition(0)).unwrap().unwrap();
+    flip_bit(&first.with_file_name("partition.metadata"), 12, 0);
+    let copy = dir.set_aside_damaged(&partition(0)).unwrap().unwrap();
+    let newer_unreadable_copy = copy.with_extension(format!("{:032x}-damaged", u128::MAX));
     let log = open(&dir).unwrap();
+    fs::create_dir_all(newer_unreadable_copy.join("partition.metadata")).unwrap();
     let append_as_follower = |bytes: &[u8]| log.append_as_follower(bytes.to_vec().into(), 4, 0).unwrap();
     assert_eq!(log.salvage_next_batches().unwrap(), intact[..batch_bytes]);
+    fs::remove_dir_all(newer_unreadable_copy).unwrap();
     append_as_follower(&intact[..batch_bytes]);
     assert!(log.salvage_next_batches().unwrap().is_empty(), "the next batch is the damaged one");
     append_as_follower(&intact[batch_bytes..2 * batch_bytes]);

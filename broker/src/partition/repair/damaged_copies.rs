@@ -1,16 +1,16 @@
 //! Decides when the damaged logs that repairs have set aside are deleted. Until a repair has finished, such a copy may have the
 //! only intact batch at an offset.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use protocol::Uuid;
 use state::cluster::PartitionState;
-use storage::{DamagedCopy, Deletion};
+use storage::{DamagedCopy, Deletion, StorageError, TopicPartition};
 use tracing::warn;
 
+use super::log_repair::topic_partition;
 use crate::mutex::lock;
 use crate::partition::{LocalDir, Partition, PartitionKey, Partitions};
 
@@ -20,88 +20,136 @@ const KEPT_COPIES: usize = 2;
 /// What is known about the damaged copies in one directory.
 #[derive(Default)]
 pub(in crate::partition) struct DamagedCopies {
-    /// Saves listing the directory at each check.
+    /// Saves listing the directory.
     are_absent: AtomicBool,
-    /// The topics that were deleted since the last check. That a topic is unknown is no proof, because metadata can be restored.
-    deleted_topics: Mutex<BTreeSet<Uuid>>,
+    /// Held while `are_absent` is being determined.
+    listing: Mutex<()>,
     has_warned_of_space: AtomicBool,
 }
 
 impl DamagedCopies {
-    pub(super) fn on_set_aside(&self) {
+    /// A repair step may have set a log aside.
+    pub(super) fn on_repair(&self) {
+        let _listing = lock(&self.listing);
         self.are_absent.store(false, Ordering::Release);
     }
 }
 
+/// A copy on a full disk whose replica has not been fetched again.
+pub(crate) struct BlockingCopy {
+    pub(crate) partition: TopicPartition,
+    pub(crate) leader: i32,
+    pub(crate) start_offset: i64,
+    key: PartitionKey,
+    copy: DamagedCopy,
+    dir: Arc<LocalDir>,
+}
+
+impl BlockingCopy {
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.dir.is_full()
+    }
+}
+
 impl Partitions {
-    /// Has the next check delete the damaged copies of a deleted topic.
-    pub(in crate::partition) fn release_damaged_copies(&self, topic_id: Uuid) {
+    /// Marks the damaged copies of a deleted topic for removal, and returns whether there were any. Blocks on the disk.
+    pub(in crate::partition) fn delete_damaged_copies(&self, topic_id: Uuid) -> bool {
+        let mut any_deleted = false;
         for dir in self.dirs().iter().filter(|dir| dir.is_online()) {
-            lock(&dir.damaged_copies.deleted_topics).insert(topic_id);
+            for copy in dir.list_damaged_copies() {
+                if dir.log_dir.damaged_copy_topic_id(&copy) == Some(topic_id) {
+                    let renamed =
+                        dir.log_dir.retire_damaged_copy(&copy, Deletion::Unassigned { is_assigned_here: false });
+                    log_removal(&copy, renamed, "its topic was deleted");
+                    any_deleted = true;
+                }
+            }
+        }
+        any_deleted
+    }
+
+    /// Deletes the oldest copies of repaired replicas, and more if space is low. Blocks on the disk.
+    pub(in crate::partition) fn reclaim_damaged_copies(&self, dir: &Arc<LocalDir>) {
+        let copies = dir.list_damaged_copies();
+        let (image, mut counts, mut blocking) = (self.image(), BTreeMap::new(), Vec::new());
+        for copy in copies.into_iter().rev() {
+            let topic = dir.log_dir.damaged_copy_topic_id(&copy).and_then(|id| image.topic_by_id(id));
+            let (topic, index) = (topic.or_else(|| image.topic(&copy.partition.topic)), copy.partition.index);
+            let state = topic.and_then(|topic| topic.partition(index)).filter(|state| state.replicas.len() > 1);
+            let Some((topic, state)) = topic.zip(state) else {
+                // An unknown topic may not have been deleted, because metadata can be restored.
+                dir.warn_of_kept_copy(&copy, "no other replica is known; remove it if you do not need its records");
+                continue;
+            };
+            let key = (topic.id, index);
+            self.get_open(topic.id, index).inspect(|partition| partition.trim_damaged_copies());
+            let count = *counts.entry(key).and_modify(|count| *count += 1).or_insert(1);
+            let repaired = self.repaired(state, self.is_replaced(key, state));
+            if !repaired.is_safe() && self.repaired(state, true).is_safe() && dir.is_full() {
+                let (partition, bases) = (topic_partition(topic, index), dir.log_dir.damaged_copy_bases(&copy));
+                let (leader, start_offset, dir) = (state.leader, *bases.start(), Arc::clone(dir));
+                blocking.push((*bases.end(), BlockingCopy { partition, leader, start_offset, key, copy, dir }));
+            } else if !repaired.is_safe() {
+                dir.warn_of_needed_copy(&copy);
+            } else if count > KEPT_COPIES {
+                dir.remove_damaged_copy(&copy, repaired, "newer ones are kept");
+            } else if dir.space.is_scarce() {
+                dir.remove_damaged_copy(&copy, repaired, "the disk is nearly full, and other replicas are in sync");
+            }
+        }
+        if !blocking.is_empty() {
+            // Of two copies, the shorter one is from an interrupted repair, and so came from the leader.
+            blocking.sort_by_key(|(reach, _)| *reach);
+            lock(&self.repairs.blocking_copies)
+                .insert(dir.position, blocking.into_iter().map(|(_, copy)| copy).collect());
+            self.repairs.copy_check_due.notify_one();
         }
     }
 
-    /// Deletes the copies of deleted topics, the oldest ones of repaired replicas, and more if space is low. Blocks on the disk.
-    pub(in crate::partition) fn reclaim_damaged_copies(&self, dir: &LocalDir) {
-        let deleted_topics = std::mem::take(&mut *lock(&dir.damaged_copies.deleted_topics));
-        let copies = dir.list_damaged_copies();
+    /// Waits until copies keep their replicas from being fetched again. Those that stay are returned again within seconds.
+    pub(crate) async fn blocking_copies(&self) -> Vec<BlockingCopy> {
+        self.repairs.copy_check_due.notified().await;
+        std::mem::take(&mut *lock(&self.repairs.blocking_copies)).into_values().flatten().collect()
+    }
+
+    /// Deletes a copy if the leader has just served its offsets, and the disk is still full. Blocks on the disk.
+    pub(crate) fn settle_blocking_copy(&self, BlockingCopy { key, copy, dir, .. }: &BlockingCopy, is_served: bool) {
+        let image = self.image();
+        let Some(state) = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1)) else { return };
+        let repaired = self.repaired(state, is_served);
+        if !repaired.is_safe() {
+            dir.warn_of_needed_copy(copy);
+        } else if dir.is_online() && dir.is_full() {
+            dir.remove_damaged_copy(copy, repaired, "the disk is full, and the leader has its records");
+        }
+    }
+
+    fn repaired(&self, state: &PartitionState, is_verified: bool) -> Deletion<'static> {
         // Without a quorum, or just after the whole cluster has restarted, an ISR still lists replicas that are gone.
         let is_isr_current = self.has_lease() && self.are_leaders_current();
-        let (image, mut counts, mut remains) = (self.image(), BTreeMap::new(), Vec::new());
-        for copy in copies.iter().rev() {
-            let topic_id = dir.log_dir.damaged_copy_topic_id(copy);
-            if topic_id.is_some_and(|id| deleted_topics.contains(&id)) {
-                dir.remove_damaged_copy(
-                    copy,
-                    Deletion::Unassigned { is_assigned_here: false },
-                    "its topic was deleted",
-                );
-                continue;
-            }
-            let topic = topic_id.and_then(|id| image.topic_by_id(id)).or_else(|| image.topic(&copy.partition.topic));
-            let (Some(topic), index) = (topic, copy.partition.index) else { continue };
-            let Some(state) = topic.partition(index).filter(|state| state.replicas.len() > 1) else { continue };
-            self.get_open(topic.id, index).inspect(|partition| partition.trim_damaged_copies());
-            let repaired = Deletion::Repaired { in_sync_replicas: state.isr.len(), is_isr_current };
-            let is_whole = self.is_whole((topic.id, index), state);
-            let count = counts.entry((topic.id, index)).and_modify(|count| *count += 1).or_insert(1);
-            match repaired.is_safe() {
-                true if is_whole && *count > KEPT_COPIES => {
-                    dir.remove_damaged_copy(copy, repaired, "newer ones are kept")
-                }
-                true => remains.push((copy, is_whole, repaired)),
-                false => dir.warn_of_needed_copy(copy),
-            }
-        }
-        if remains.is_empty() || !dir.space.is_scarce() {
-            return;
-        }
-        // Of two copies, the shorter one is from an interrupted repair, and so came from the leader.
-        remains.sort_by_cached_key(|(copy, is_whole, _)| (Reverse(*is_whole), dir.log_dir.damaged_copy_reach(copy)));
-        for (copy, is_whole, repaired) in remains {
-            if is_whole || dir.is_full() {
-                dir.remove_damaged_copy(copy, repaired, "the disk is nearly full, and other replicas are in sync");
-            }
-        }
+        Deletion::Repaired { in_sync_replicas: state.isr.len(), is_isr_current, is_verified }
     }
 
-    /// Whether this broker's replica is in sync and has no known damage.
-    fn is_whole(&self, key: PartitionKey, state: &PartitionState) -> bool {
-        state.isr.contains(&self.node_id)
-            && self.get_open(key.0, key.1).is_some_and(|partition| partition.log().damage().is_empty())
+    /// Whether this broker's replica has moved away, or is in sync and has no known damage.
+    fn is_replaced(&self, key: PartitionKey, state: &PartitionState) -> bool {
+        let is_intact = || self.get_open(key.0, key.1).is_some_and(|partition| partition.log().damage().is_empty());
+        !state.replicas.contains(&self.node_id) || state.isr.contains(&self.node_id) && is_intact()
     }
 }
 
 impl LocalDir {
+    /// Whether the directory had damaged copies when it was last listed, or may have some since.
+    pub(crate) fn may_have_damaged_copies(&self) -> bool {
+        !self.damaged_copies.are_absent.load(Ordering::Acquire)
+    }
+
     fn list_damaged_copies(&self) -> Vec<DamagedCopy> {
-        // Set before the listing, so that a log that is set aside meanwhile clears it.
-        if self.damaged_copies.are_absent.swap(true, Ordering::AcqRel) {
+        if !self.may_have_damaged_copies() {
             return Vec::new();
         }
+        let _listing = lock(&self.damaged_copies.listing);
         let copies = self.log_dir.damaged_copies();
-        if !copies.as_ref().is_ok_and(Vec::is_empty) {
-            self.damaged_copies.on_set_aside();
-        }
+        self.damaged_copies.are_absent.store(copies.as_ref().is_ok_and(Vec::is_empty), Ordering::Release);
         copies.unwrap_or_default()
     }
 
@@ -110,29 +158,37 @@ impl LocalDir {
     }
 
     fn remove_damaged_copy(&self, copy: &DamagedCopy, deletion: Deletion<'_>, reason: &str) {
-        let dir = copy.path.display();
-        match self.log_dir.remove_damaged_copy(copy, deletion) {
-            Ok(()) => warn!(%dir, "removed a damaged copy: {reason}"),
-            Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
-        }
+        log_removal(copy, self.log_dir.remove_damaged_copy(copy, deletion), reason);
     }
 
     fn warn_of_needed_copy(&self, copy: &DamagedCopy) {
+        self.warn_of_kept_copy(
+            copy,
+            "it may have records that no other replica has; start the other replicas, or free space for the repair",
+        );
+    }
+
+    fn warn_of_kept_copy(&self, copy: &DamagedCopy, reason: &str) {
         let is_full = self.is_full();
         if !self.damaged_copies.has_warned_of_space.swap(is_full, Ordering::AcqRel) && is_full {
-            warn!(
-                dir = %copy.path.display(),
-                "the disk is full, but a damaged copy is kept, because it may have records that no other replica has; \
-                 start the other replicas, or free space so that the repair can finish"
-            );
+            warn!(dir = %copy.path.display(), "the disk is full, but a damaged copy is kept: {reason}");
         }
+    }
+}
+
+fn log_removal(copy: &DamagedCopy, result: Result<(), StorageError>, reason: &str) {
+    let dir = copy.path.display();
+    match result {
+        Ok(()) => warn!(%dir, "removed a damaged copy: {reason}"),
+        Err(error) => warn!(%dir, %error, "cannot remove a damaged copy; remove it to free space"),
     }
 }
 
 impl Partition {
     /// When disk space is low, removes what this replica has fetched again from its damaged copies. Blocks on the disk.
     pub(in crate::partition) fn trim_damaged_copies(&self) {
-        if self.dir().space.is_scarce()
+        if self.dir().may_have_damaged_copies()
+            && self.dir().space.is_scarce()
             && self.log().damage().is_empty()
             && let Err(error) = self.log().trim_damaged_copies(self.high_watermark())
         {

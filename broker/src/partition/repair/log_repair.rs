@@ -12,7 +12,7 @@ use std::sync::Arc;
 use protocol::{ErrorCode, Uuid};
 use rustix::io::Errno;
 use state::cluster::{Loss, NO_LEADER, Topic};
-use storage::{StorageError, TopicPartition};
+use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
 use crate::disk_pool::{self, WriterClass};
@@ -155,7 +155,9 @@ impl Partitions {
         // If the log only lost its tail, prepare it to open with its remaining records. That reads the last segment,
         // which is slow, so do it before `reopen` takes the lock that leadership changes need.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
-        match self.reopen(dir, key, stage) {
+        let reopened = self.reopen(log_dir, key, stage);
+        dir.damaged_copies.on_repair();
+        match reopened {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
                 self.replication_queues().notify_leaders_changed();
@@ -192,7 +194,7 @@ impl Partitions {
 
     /// Reopens an offline log, or replaces it with an empty log. Returns false if the repair must wait until another
     /// replica leads the partition.
-    fn reopen(&self, dir: &LocalDir, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
+    fn reopen(&self, log_dir: &LogDir, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
         let _image_lock = lock(&self.last_applied);
         let image = self.image();
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
@@ -206,12 +208,12 @@ impl Partitions {
         let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
         let is_damaged = matches!(stage, RepairStage::Unreadable { is_damaged: true, .. });
         if has_source && (is_damaged || is_corrupt) {
-            self.replace_log(dir, topic, key.1)?;
-        } else if is_damaged && !dir.log_dir.is_loss_accepted(&topic_partition(topic, key.1)) {
+            self.replace_log(log_dir, topic, key.1)?;
+        } else if is_damaged && !log_dir.is_loss_accepted(&topic_partition(topic, key.1)) {
             return Ok(false);
         } else {
             match self.try_open_log(topic, key.1) {
-                Err(error) if has_source && is_damage(&error) => self.replace_log(dir, topic, key.1)?,
+                Err(error) if has_source && is_damage(&error) => self.replace_log(log_dir, topic, key.1)?,
                 opened => drop(opened?),
             }
         }
@@ -220,11 +222,9 @@ impl Partitions {
     }
 
     /// Sets a damaged log aside and opens an empty one.
-    fn replace_log(&self, dir: &LocalDir, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
+    fn replace_log(&self, log_dir: &LogDir, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
         let partition = topic_partition(topic, index);
-        let copy = dir.log_dir.set_aside_damaged(&partition);
-        dir.damaged_copies.on_set_aside();
-        if let Some(copy) = copy? {
+        if let Some(copy) = log_dir.set_aside_damaged(&partition)? {
             warn!(%partition, copy = %copy.display(), "damaged log set aside; fetching the partition again from its leader");
         }
         lock(&self.repairs.corrupt).remove(&(topic.id, index));

@@ -1,11 +1,11 @@
 //! What the partition registry records about damaged replicas while `log_repair.rs` repairs them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use tokio::sync::Notify;
 
-use crate::partition::PartitionKey;
+use crate::partition::{BlockingCopy, PartitionKey};
 
 /// The repair stage of an offline replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,4 +33,7 @@ pub(in crate::partition) struct Repairs {
     pub(super) retry_due: Notify,
     /// Reopened logs that have not rejoined the ISR yet.
     pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,
+    /// By the position of their directory.
+    pub(super) blocking_copies: Mutex<BTreeMap<usize, Vec<BlockingCopy>>>,
+    pub(super) copy_check_due: Notify,
 }

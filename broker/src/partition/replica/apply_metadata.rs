@@ -44,8 +44,8 @@ impl Partitions {
             // have since been deleted.
             let is_deleted = |partition: &Arc<Partition>| image.topic_by_id(partition.key().0).is_none();
             for partition in self.all().iter().filter(|partition| is_deleted(partition)) {
+                self.delete_damaged_copies(partition.key().0);
                 self.delete(image, partition);
-                self.release_damaged_copies(partition.key().0);
                 any_deleted = true;
             }
         }
@@ -63,7 +63,7 @@ impl Partitions {
         for change in changes {
             match change {
                 Change::TopicDeleted(topic) => {
-                    self.release_damaged_copies(topic.id);
+                    any_deleted |= self.delete_damaged_copies(topic.id);
                     for partition in (0..topic.partition_count()).filter_map(|index| self.get_open(topic.id, index)) {
                         self.delete(image, &partition);
                         any_deleted = true;

@@ -70,9 +70,9 @@ impl Partition {
         !self.log().expects_gaps() || since.elapsed() >= INTACT_LEADER_WAIT
     }
 
-    /// Starts the wait of `may_mix_logs` again. Returns whether it had begun.
-    pub(crate) fn postpone_mixing(&self) -> bool {
-        lock(&self.tombstones.damaged_leader).take().is_some()
+    /// Starts the wait of `may_mix_logs` again.
+    pub(crate) fn postpone_mixing(&self) {
+        *lock(&self.tombstones.damaged_leader) = None;
     }
 
     /// Lets the records of a damaged `leader` follow this replica's own.
