@@ -48,7 +48,12 @@ pub fn remove_dir(disk: &dyn Disk, path: &Path, deletion: Deletion<'_>) -> io::R
 
 /// Truncates `file`, which is at `path`, to `length`. Its readers may have seen the first `valid_bytes`.
 pub fn truncate(file: &dyn DiskFile, path: &Path, length: u64, valid_bytes: u64) -> io::Result<()> {
-    permit_path(path, Deletion::BeyondEnd { from: length, end: valid_bytes })?;
+    truncate_for(file, path, length, Deletion::BeyondEnd { from: length, end: valid_bytes })
+}
+
+/// Truncates `file`, which is at `path`, to `length`.
+pub(crate) fn truncate_for(file: &dyn DiskFile, path: &Path, length: u64, deletion: Deletion<'_>) -> io::Result<()> {
+    permit_path(path, deletion)?;
     file.set_len(length)
 }
 
@@ -62,6 +67,5 @@ pub fn truncate_segment(disk: &dyn Disk, path: &Path, length: u64) -> io::Result
 
 /// Truncates a file that holds no records.
 pub(crate) fn truncate_derived(file: &dyn DiskFile, path: &Path, length: u64) -> io::Result<()> {
-    permit_path(path, Deletion::NoRecords { path })?;
-    file.set_len(length)
+    truncate_for(file, path, length, Deletion::NoRecords { path })
 }

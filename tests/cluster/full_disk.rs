@@ -49,7 +49,7 @@ fn with_separate_metadata(id: i32) -> Command {
 
 async fn create_partition(nodes: &TestCluster, replicas: &[i32]) {
     create_assigned_topic(&nodes.client().await, TOPIC, &[replicas]).await;
-    nodes.until_in_sync(1, TOPIC).await;
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == replicas.len()).await;
 }
 
 async fn produce(nodes: &TestCluster, count: usize) {
@@ -232,8 +232,19 @@ async fn damaged_copy_is_kept_on_a_full_disk_while_the_other_replicas_are_down()
     nodes.up[&SMALL_DISK_NODE].await_line(&["removed a damaged copy"]);
 }
 
-/// Damages the log on the small disk, after filling that disk so that nothing can be fetched again.
-async fn start_blocked_repair(damaged_peers: &[i32]) -> TestCluster {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_segment_that_does_not_fit_twice_is_fetched_again_from_the_only_other_replica() {
+    let settings = ["min.insync.replicas=2", "ottla.log.scrub.interval.ms=200"];
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    create_partition(&nodes, &[1, SMALL_DISK_NODE]).await;
+    produce(&nodes, DISK_BYTES * 2 / 3 / RECORD_BYTES).await;
+    damage(&dir_on_small_disk(&nodes), 1_000);
+    nodes.up[&SMALL_DISK_NODE].await_line(&["rejecting produce requests"]);
+    nodes.up[&SMALL_DISK_NODE].await_line(&["replica repaired"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_copy_on_a_full_disk_repairs_the_unnoticed_damage_of_both_other_replicas() {
     let with_one_scrubber = |id| {
         let mut command = with_separate_metadata(id);
         command.env("OTTLA_LOG_SCRUB_BYTES_PER_SECOND", if id == SMALL_DISK_NODE { "50000000" } else { "0" });
@@ -243,24 +254,9 @@ async fn start_blocked_repair(damaged_peers: &[i32]) -> TestCluster {
     let nodes = TestCluster::prepared_with(3, with_one_scrubber).start_all(3, &settings);
     create_partition(&nodes, &[1, SMALL_DISK_NODE, 3]).await;
     produce(&nodes, 10).await;
-    for id in damaged_peers {
-        damage(&nodes.data_dirs()[id].display().to_string(), 5 * RECORD_BYTES + 10_000);
-    }
+    [1, 3].iter().for_each(|id| damage(&nodes.data_dirs()[id].display().to_string(), 5 * RECORD_BYTES + 10_000));
     fill_to_reserve(&nodes);
     damage(&dir_on_small_disk(&nodes), 1_000);
-    nodes
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damaged_copy_that_blocks_its_repair_is_removed_if_the_leader_is_intact() {
-    let nodes = start_blocked_repair(&[]).await;
-    nodes.up[&SMALL_DISK_NODE].await_line(&["removed a damaged copy", "the leader has its records"]);
-    nodes.up[&SMALL_DISK_NODE].await_line(&["disk space recovered"]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damaged_copy_that_blocks_its_repair_is_kept_if_the_others_have_unnoticed_damage() {
-    let nodes = start_blocked_repair(&[1, 3]).await;
     nodes.up[&SMALL_DISK_NODE].await_line(&["the disk is full, but a damaged copy is kept"]);
     std::fs::remove_file(format!("{}/filler", dir_on_small_disk(&nodes))).unwrap();
     nodes.up[&SMALL_DISK_NODE].await_line(&["copied it from the damaged log"]);

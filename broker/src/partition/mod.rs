@@ -53,7 +53,6 @@ pub(crate) use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
 };
 pub(crate) use registry::Partitions;
-pub(crate) use repair::damaged_copies::BlockingCopy;
 pub(crate) use repair::only_replicas::run_open_retries;
 pub(crate) use repair::repair_state::RepairStage;
 pub(crate) use repair::scrubber::{SCRUB_STATS, run_scrubber};

@@ -242,7 +242,7 @@ fn log_reason(partition: &str, reason: &LeaderlessReason) {
         LeaderlessReason::Collecting | LeaderlessReason::ReplicasDown(_) => "start those brokers",
         LeaderlessReason::BestLogDamaged(_) => {
             "restore its directory from a backup, or create the file <partition>.accept-loss beside it if no replica is \
-             readable, and restart"
+             readable, and restart; save its *-damaged copies first, which may have the records"
         }
         LeaderlessReason::AllDataLost => "restore the partition directory from a backup and restart",
         LeaderlessReason::InSyncReplicasLost(_) => "restart them with the disks that they were last in sync on",

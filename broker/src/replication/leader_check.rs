@@ -7,10 +7,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{ClientError, Connection};
+use client::ClientError;
 use protocol::ErrorCode;
 use protocol::records::batches;
-use storage::TopicPartition;
 use tokio::task::JoinHandle;
 use tracing::debug;
 
@@ -70,22 +69,13 @@ async fn is_intact(
     cluster: &Cluster,
     partition: &Partition,
     leader: i32,
-    offsets: Range<i64>,
+    mut offsets: Range<i64>,
 ) -> Result<bool, ClientError> {
     let connection = cluster.peers().connect(&cluster.image(), leader).await?;
-    Ok(intact_end(&connection, partition.log().partition(), offsets).await?.is_some())
-}
-
-/// Reads `offsets`, and returns how far the leader has served them, or `None` if it is damaged there.
-pub(super) async fn intact_end(
-    connection: &Connection,
-    partition: &TopicPartition,
-    mut offsets: Range<i64>,
-) -> Result<Option<i64>, ClientError> {
     while !offsets.is_empty() {
-        let (code, bytes) = fetch_committed(connection, partition, offsets.start, FETCH_BYTES).await?;
+        let (code, bytes) = fetch_committed(&connection, partition, offsets.start, FETCH_BYTES).await?;
         if matches!(code, ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::CORRUPT_MESSAGE) {
-            return Ok(None);
+            return Ok(false);
         }
         if code == ErrorCode::OFFSET_OUT_OF_RANGE {
             ClientError::check("reading the leader's log", code, None)?;
@@ -97,8 +87,8 @@ pub(super) async fn intact_end(
         let valid = batches(&bytes).map_while(|batch| batch.ok().filter(|batch| batch.is_crc_valid()));
         match valid.last().map(|last| last.next_offset()).filter(|end| *end > offsets.start) {
             Some(end) => offsets.start = end,
-            None => return Ok(None),
+            None => return Ok(false),
         }
     }
-    Ok(Some(offsets.start))
+    Ok(true)
 }

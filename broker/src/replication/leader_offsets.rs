@@ -11,8 +11,8 @@ use state::replica::LeaderResponse;
 
 use crate::partition::{FetchPosition, FetchedPartition, Partition};
 
-pub(super) const LATEST: i64 = -1;
-pub(super) const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
 
 /// Asks the leader for each partition's log start and end offsets. A partition whose query is rejected keeps its
 /// position and is fetched again.

@@ -2,7 +2,6 @@
 //!
 //! The protocol logic is in `state::replica` and is reached through `crate::partition`.
 
-mod copy_checks;
 mod disk_failover;
 mod disk_full;
 mod election_log_reports;
@@ -42,7 +41,6 @@ pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
     tokio::spawn(disk_failover::run_disk_failover(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(repair::run_repairs(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(offset_gaps::run_gap_comparisons(Arc::clone(&cluster), stop.clone()));
-    tokio::spawn(copy_checks::run_copy_checks(Arc::clone(&cluster), stop.clone()));
     peer_defaults::start(Arc::clone(&cluster), stop.clone());
     tokio::spawn(disk_full::step_down_when_full(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(preferred_leader::run_leader_rebalance(Arc::clone(&cluster), stop.clone()));

@@ -17,7 +17,7 @@ use protocol::ErrorCode;
 use protocol::messages::FetchRequest;
 use protocol::messages::fetch::{FetchPartition, FetchTopic};
 use protocol::records::batches;
-use storage::{OffsetGap, TopicPartition};
+use storage::OffsetGap;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -179,7 +179,7 @@ async fn first_batch(
     partition: &Partition,
     fetch_offset: i64,
 ) -> Result<Option<(i64, u32)>, ClientError> {
-    let (_, bytes) = fetch_committed(connection, partition.log().partition(), fetch_offset, 1).await?;
+    let (_, bytes) = fetch_committed(connection, partition, fetch_offset, 1).await?;
     let first = batches(&bytes).next().and_then(Result::ok);
     Ok(first.map(|batch| (batch.base_offset(), batch.crc())))
 }
@@ -190,13 +190,13 @@ async fn first_batch(
 /// If the replica gives no answer about its log.
 pub(super) async fn fetch_committed(
     connection: &Connection,
-    partition: &TopicPartition,
+    partition: &Partition,
     fetch_offset: i64,
     max_bytes: i32,
 ) -> Result<(ErrorCode, Bytes), ClientError> {
-    let (index, partition_max_bytes) = (partition.index, max_bytes);
+    let (index, partition_max_bytes) = (partition.key().1, max_bytes);
     let wanted = FetchPartition { partition: index, fetch_offset, partition_max_bytes, ..Default::default() };
-    let topics = vec![FetchTopic { topic: (*partition.topic).into(), partitions: vec![wanted], ..Default::default() }];
+    let topics = vec![FetchTopic { topic: partition.topic().into(), partitions: vec![wanted], ..Default::default() }];
     let request = FetchRequest { max_wait_ms: 0, max_bytes, rack_id: RACK.into(), topics, ..Default::default() };
     let response = connection.send_version(&request, FETCH_VERSION).await?;
     if response.responses.is_empty() && response.throttle_time_ms > 0 {

@@ -29,7 +29,9 @@ pub use members::{NO_CONTROLLER, duration, time_since_contact};
 pub use mirror::mirror;
 pub use partitions::{PartitionProblem, ProblemGroup, is_loopback_host, problem_groups};
 pub use quorum::{Voter, VoterState, voters};
-pub use reported::{REGISTRY_CHECK, WARNING_KEY, corrupt_logs, encode_warning, hanging_transactions, offline_logs};
+pub use reported::{
+    REGISTRY_CHECK, WARNING_KEY, corrupt_logs, encode_warning, hanging_transactions, is_disk_warning, offline_logs,
+};
 pub use share_groups::{stalled_share_group, unusable_dead_letter_queue};
 pub use survey::{BrokerReport, Members, Survey};
 

@@ -15,6 +15,12 @@ const LOGS_CHECK: &str = "logs";
 /// Follows the remedy of a failure. Earlier releases ignore it, and show a warning.
 const FAIL: &str = "fail";
 
+/// Whether the value of a [`WARNING_KEY`] entry says that a disk is full or stalled.
+#[must_use]
+pub fn is_disk_warning(value: &str) -> bool {
+    value.split(SEPARATOR).next() == Some(disk::CHECK)
+}
+
 /// The finding for `count` partitions whose only replica is offline. `names` are those that the user may see.
 #[must_use]
 pub fn offline_logs(broker_id: i32, count: usize, names: &[String]) -> Finding {

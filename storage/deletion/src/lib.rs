@@ -55,9 +55,11 @@ pub enum Deletion<'a> {
     EmptyJournal { tail: u64, head: u64 },
     /// A metadata file, a restore point or a copy for the operator that has successors.
     Superseded { newer_count: usize },
-    /// The damaged log of a replica that has been replaced. Its records are verified if a replica has fetched them again, or the
-    /// leader has just served them. The ISR is current if the controller has just confirmed the metadata.
-    Repaired { in_sync_replicas: usize, is_isr_current: bool, is_verified: bool },
+    /// The damaged log of a replica that is in sync again, or has moved away. The ISR is current if the controller has just
+    /// confirmed the metadata.
+    Repaired { is_replaced: bool, in_sync_replicas: usize, is_isr_current: bool },
+    /// The tail of a damaged log's segment is durable in a new segment.
+    Split { removed_bytes: u64, copied_bytes: u64 },
 
     /// A slice whose revision and end offset the oldest restore point has left behind.
     ExpiredSlice { end: (u32, i64), oldest_start: (u32, i64), is_inherited: bool },
@@ -107,9 +109,10 @@ impl Deletion<'_> {
             Swapped { base, new_base, new_end } => base == new_base || (new_base..new_end).contains(&base),
             EmptyJournal { tail, head } => tail >= head,
             Superseded { newer_count } => newer_count > 0,
-            Repaired { in_sync_replicas, is_isr_current, is_verified } => {
-                in_sync_replicas >= 2 && is_isr_current && is_verified
+            Repaired { is_replaced, in_sync_replicas, is_isr_current } => {
+                is_replaced && in_sync_replicas >= 2 && is_isr_current
             }
+            Split { removed_bytes, copied_bytes } => removed_bytes <= copied_bytes,
 
             ExpiredSlice { end, oldest_start, is_inherited } => end <= oldest_start && !is_inherited,
             ExpiredObject { point, oldest_point, is_used } => point < oldest_point && !is_used,

@@ -83,6 +83,8 @@ pub(crate) struct LogDirShared {
     pub(crate) pending_deletes: PendingDeletes,
     /// Bytes that all logs have flushed since the recovery points were last checkpointed.
     pub(crate) uncheckpointed_bytes: AtomicU64,
+    /// Keeps a reader of the damaged copies from missing the part of a segment that is being moved.
+    pub(crate) damaged_copies: Mutex<()>,
 }
 
 /// The result of a leader append.

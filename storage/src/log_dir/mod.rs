@@ -1,6 +1,7 @@
 //! A log directory: its partitions, and the state that persists across restarts.
 
 mod boot_id;
+mod copy_trimming;
 mod data_loss;
 mod incarnations;
 mod intact_end;
@@ -142,6 +143,7 @@ impl LogDir {
             unsynced_dirs,
             pending_deletes,
             uncheckpointed_bytes,
+            damaged_copies: Mutex::default(),
         };
         let shared = Arc::new(shared);
         let mut dir = LogDir {

@@ -2,7 +2,7 @@
 //! were truncated after an unclean leader election.
 
 use std::io::ErrorKind;
-use std::ops::{ControlFlow, RangeInclusive};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use super::retired_dirs::{DELETE_SUFFIX, aside_name, is_aside_name, may_have_rec
 use super::{LogDir, parse_dir_name};
 use crate::disk::Disk;
 use crate::error::{ReadError, StorageError};
-use crate::file_io::remove_records;
 use crate::log::PartitionLog;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::partition_metadata;
+use crate::mutex::lock;
 use crate::segment::file_name;
 use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
@@ -110,12 +110,6 @@ impl LogDir {
         partition_metadata::read(&*self.shared.disk, &copy.path).ok().flatten()
     }
 
-    /// Returns the base offsets of a damaged copy's first and last segment, or zeros if it has none or cannot be listed.
-    pub fn damaged_copy_bases(&self, copy: &DamagedCopy) -> RangeInclusive<i64> {
-        let bases = segment_bases(&*self.shared.disk, &copy.path).unwrap_or_default();
-        bases.first().copied().unwrap_or(0)..=bases.last().copied().unwrap_or(0)
-    }
-
     /// Renames a damaged copy, so that [`LogDir::remove_deleted`] removes it.
     pub fn retire_damaged_copy(&self, copy: &DamagedCopy, deletion: Deletion<'_>) -> Result<(), StorageError> {
         removal::permit(&copy.path.display(), deletion)?;
@@ -139,21 +133,12 @@ impl PartitionLog {
         Ok(partition_metadata::read(&*self.shared.disk, copy)? == Some(self.topic_id))
     }
 
-    /// Deletes the segments of this log's damaged copies whose offsets it has flushed again, up to its `high_watermark`.
-    pub fn trim_damaged_copies(&self, high_watermark: i64) -> Result<(), StorageError> {
-        let (disk, high_watermark) = (&*self.shared.disk, high_watermark.min(self.durable_offset()));
-        for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
-            if !self.owns(&copy)? {
-                continue;
-            }
-            for pair in segment_bases(disk, &copy)?.windows(2) {
-                let rewritten = Deletion::Rewritten { below: pair[1], high_watermark };
-                if rewritten.is_safe() {
-                    remove_records(disk, &copy.join(file_name(pair[0], ".log")), rewritten)?;
-                }
-            }
-        }
-        Ok(())
+    pub(super) fn own_damaged_copies(&self) -> Result<Vec<PathBuf>, StorageError> {
+        let copies = partition_copies(&*self.shared.disk, self.root(), &self.partition, DAMAGED_SUFFIX)?;
+        copies
+            .into_iter()
+            .filter_map(|copy| self.owns(&copy).map(|is_own| is_own.then_some(copy)).transpose())
+            .collect()
     }
 
     /// Returns intact batches that directly follow the log end offset, read from the damaged copies of this log that
@@ -161,7 +146,7 @@ impl PartitionLog {
     /// get past an offset at which the leader's log is damaged.
     pub fn salvage_next_batches(&self) -> Result<Bytes, StorageError> {
         let disk = &*self.shared.disk;
-        let mut result = Ok(Bytes::new());
+        let (_copies_guard, mut result) = (lock(&self.shared.damaged_copies), Ok(Bytes::new()));
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.iter().rev() {
             match self.owns(copy).and_then(|is_own| if is_own { self.batches_after_end(copy) } else { Ok(Vec::new()) })
             {
@@ -180,10 +165,8 @@ impl PartitionLog {
     /// the copy's epochs, and the copy may be longer by uncommitted ones.
     pub fn damaged_copy_end_offset(&self) -> Result<i64, StorageError> {
         let (disk, mut end_offset) = (&*self.shared.disk, 0);
-        for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)? {
-            if !self.owns(&copy)? {
-                continue;
-            }
+        let _copies_guard = lock(&self.shared.damaged_copies);
+        for copy in self.own_damaged_copies()? {
             let end = IntactEnd::read(disk, &copy)?;
             // Either the file or a batch may be corrupt, so take the higher epoch.
             let saved_epoch = LeaderEpochs::open(disk, &copy)?.and_then(|epochs| epochs.epoch_for_offset(i64::MAX));

@@ -260,6 +260,54 @@ fn damaged_copy_is_trimmed_only_by_flushed_records_of_its_topic() {
 }
 
 #[test]
+fn split_copy_loses_only_what_has_been_fetched_again() {
+    const FETCHED: usize = 30;
+    const BATCHES: usize = 200;
+    // Each flip is in a batch near the first cut: its base offset goes down or up, or its length or records are damaged.
+    let flips =
+        (FETCHED - 2..FETCHED + 3).flat_map(|batch| [(7, 4), (7, 6), (10, 3), (70, 0)].map(|flip| (batch, flip)));
+    for ((damaged, (byte, bit)), has_crashed) in flips.zip([false, false, true].into_iter().cycle()) {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        let (dir, log) = open_first_partition(&disk, path.path(), config());
+        for _ in 0..BATCHES {
+            append(&log, plain_batch(1, 0, &[b'v'; 50])).unwrap();
+        }
+        let intact = read_all(&log, 0);
+        shut_down_cleanly(dir, log);
+        let (segment, batch_bytes) = (files(path.path(), ".log").remove(0), intact.len() / BATCHES);
+        flip_bit(&segment, damaged * batch_bytes + byte, bit);
+        let (whole, dir) = (fs::read(&segment).unwrap(), open_dir(&disk, path.path()));
+        let copy = dir.set_aside_damaged(&partition(0)).unwrap().unwrap();
+        let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
+        assert!(!log.split_damaged_copies(0).unwrap(), "nothing has been fetched again");
+        log.append_as_follower(intact[..FETCHED * batch_bytes].to_vec().into(), 0, 0).unwrap();
+        log.flush().unwrap();
+        assert!(log.split_damaged_copies(FETCHED as i64).unwrap());
+        if has_crashed {
+            fs::write(copy.join(segment.file_name().unwrap()), &whole).unwrap();
+        }
+        log.trim_damaged_copies(FETCHED as i64).unwrap();
+        let mut parts: Vec<_> = fs::read_dir(&copy).unwrap().map(|entry| entry.unwrap().path()).collect();
+        parts.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
+        parts.sort();
+        let rest: Vec<u8> = parts.iter().flat_map(|part| fs::read(part).unwrap()).collect();
+        let case = format!("batch {damaged}, byte {byte}, bit {bit}");
+        assert!(parts.len() > 30 && whole.ends_with(&rest), "{case}");
+        assert!((BATCHES - FETCHED..BATCHES - FETCHED + 4).contains(&(rest.len() / batch_bytes)), "{case}");
+        assert_eq!(log.damaged_copy_end_offset().unwrap(), BATCHES as i64, "{case}");
+        let repaired_bytes = (FETCHED + 5) * batch_bytes;
+        log.append_as_follower(intact[FETCHED * batch_bytes..repaired_bytes].to_vec().into(), 0, 0).unwrap();
+        for _ in &parts {
+            let salvaged = log.salvage_next_batches().unwrap();
+            if !salvaged.is_empty() {
+                log.append_as_follower(salvaged, 0, 0).unwrap();
+            }
+        }
+        assert!(read_all(&log, 0) == intact, "{case}");
+    }
+}
+
+#[test]
 fn setting_a_log_aside_removes_only_empty_damaged_copies() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let dir = open_dir(&disk, path.path());

@@ -7,15 +7,16 @@ use std::sync::{Arc, Mutex};
 
 use protocol::Uuid;
 use state::cluster::PartitionState;
-use storage::{DamagedCopy, Deletion, StorageError, TopicPartition};
+use storage::{DamagedCopy, Deletion, StorageError};
 use tracing::warn;
 
-use super::log_repair::topic_partition;
 use crate::mutex::lock;
 use crate::partition::{LocalDir, Partition, PartitionKey, Partitions};
 
 /// How many copies a repaired replica keeps for the operator.
 const KEPT_COPIES: usize = 2;
+const NEEDED: &str =
+    "it may have records that no other replica has; free other space, and start any replica that is down";
 
 /// What is known about the damaged copies in one directory.
 #[derive(Default)]
@@ -24,6 +25,7 @@ pub(in crate::partition) struct DamagedCopies {
     are_absent: AtomicBool,
     /// Held while `are_absent` is being determined.
     listing: Mutex<()>,
+    is_splitting: AtomicBool,
     has_warned_of_space: AtomicBool,
 }
 
@@ -32,22 +34,6 @@ impl DamagedCopies {
     pub(super) fn on_repair(&self) {
         let _listing = lock(&self.listing);
         self.are_absent.store(false, Ordering::Release);
-    }
-}
-
-/// A copy on a full disk whose replica has not been fetched again.
-pub(crate) struct BlockingCopy {
-    pub(crate) partition: TopicPartition,
-    pub(crate) leader: i32,
-    pub(crate) start_offset: i64,
-    key: PartitionKey,
-    copy: DamagedCopy,
-    dir: Arc<LocalDir>,
-}
-
-impl BlockingCopy {
-    pub(crate) fn is_disk_full(&self) -> bool {
-        self.dir.is_full()
     }
 }
 
@@ -71,7 +57,7 @@ impl Partitions {
     /// Deletes the oldest copies of repaired replicas, and more if space is low. Blocks on the disk.
     pub(in crate::partition) fn reclaim_damaged_copies(&self, dir: &Arc<LocalDir>) {
         let copies = dir.list_damaged_copies();
-        let (image, mut counts, mut blocking) = (self.image(), BTreeMap::new(), Vec::new());
+        let (image, mut counts, mut needed) = (self.image(), BTreeMap::new(), Vec::new());
         for copy in copies.into_iter().rev() {
             let topic = dir.log_dir.damaged_copy_topic_id(&copy).and_then(|id| image.topic_by_id(id));
             let (topic, index) = (topic.or_else(|| image.topic(&copy.partition.topic)), copy.partition.index);
@@ -82,52 +68,30 @@ impl Partitions {
                 continue;
             };
             let key = (topic.id, index);
-            self.get_open(topic.id, index).inspect(|partition| partition.trim_damaged_copies());
+            let open = self.get_open(topic.id, index).inspect(|partition| partition.trim_damaged_copies());
             let count = *counts.entry(key).and_modify(|count| *count += 1).or_insert(1);
-            let repaired = self.repaired(state, self.is_replaced(key, state));
-            if !repaired.is_safe() && self.repaired(state, true).is_safe() && dir.is_full() {
-                let (partition, bases) = (topic_partition(topic, index), dir.log_dir.damaged_copy_bases(&copy));
-                let (leader, start_offset, dir) = (state.leader, *bases.start(), Arc::clone(dir));
-                blocking.push((*bases.end(), BlockingCopy { partition, leader, start_offset, key, copy, dir }));
-            } else if !repaired.is_safe() {
-                dir.warn_of_needed_copy(&copy);
+            // Without a quorum, or just after the whole cluster has restarted, an ISR still lists replicas that are gone.
+            let is_isr_current = self.has_lease() && self.are_leaders_current();
+            let (is_replaced, in_sync_replicas) = (self.is_replaced(key, state), state.isr.len());
+            let repaired = Deletion::Repaired { is_replaced, in_sync_replicas, is_isr_current };
+            if !repaired.is_safe() {
+                needed.push((copy, open.filter(|_| !is_replaced)));
             } else if count > KEPT_COPIES {
                 dir.remove_damaged_copy(&copy, repaired, "newer ones are kept");
             } else if dir.space.is_scarce() {
                 dir.remove_damaged_copy(&copy, repaired, "the disk is nearly full, and other replicas are in sync");
             }
         }
-        if !blocking.is_empty() {
-            // Of two copies, the shorter one is from an interrupted repair, and so came from the leader.
-            blocking.sort_by_key(|(reach, _)| *reach);
-            lock(&self.repairs.blocking_copies)
-                .insert(dir.position, blocking.into_iter().map(|(_, copy)| copy).collect());
-            self.repairs.copy_check_due.notify_one();
+        if !dir.may_have_damaged_copies() || !dir.is_full() {
+            dir.damaged_copies.has_warned_of_space.store(false, Ordering::Release);
+        } else if !needed.is_empty() && !dir.damaged_copies.is_splitting.swap(true, Ordering::AcqRel) {
+            // That may take as long as copying a segment, for which the checkpoints must not wait.
+            let dir = Arc::clone(dir);
+            tokio::task::spawn_blocking(move || {
+                dir.unblock_repairs(&needed);
+                dir.damaged_copies.is_splitting.store(false, Ordering::Release);
+            });
         }
-    }
-
-    /// Waits until copies keep their replicas from being fetched again. Those that stay are returned again within seconds.
-    pub(crate) async fn blocking_copies(&self) -> Vec<BlockingCopy> {
-        self.repairs.copy_check_due.notified().await;
-        std::mem::take(&mut *lock(&self.repairs.blocking_copies)).into_values().flatten().collect()
-    }
-
-    /// Deletes a copy if the leader has just served its offsets, and the disk is still full. Blocks on the disk.
-    pub(crate) fn settle_blocking_copy(&self, BlockingCopy { key, copy, dir, .. }: &BlockingCopy, is_served: bool) {
-        let image = self.image();
-        let Some(state) = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1)) else { return };
-        let repaired = self.repaired(state, is_served);
-        if !repaired.is_safe() {
-            dir.warn_of_needed_copy(copy);
-        } else if dir.is_online() && dir.is_full() {
-            dir.remove_damaged_copy(copy, repaired, "the disk is full, and the leader has its records");
-        }
-    }
-
-    fn repaired(&self, state: &PartitionState, is_verified: bool) -> Deletion<'static> {
-        // Without a quorum, or just after the whole cluster has restarted, an ISR still lists replicas that are gone.
-        let is_isr_current = self.has_lease() && self.are_leaders_current();
-        Deletion::Repaired { in_sync_replicas: state.isr.len(), is_isr_current, is_verified }
     }
 
     /// Whether this broker's replica has moved away, or is in sync and has no known damage.
@@ -161,16 +125,22 @@ impl LocalDir {
         log_removal(copy, self.log_dir.remove_damaged_copy(copy, deletion), reason);
     }
 
-    fn warn_of_needed_copy(&self, copy: &DamagedCopy) {
-        self.warn_of_kept_copy(
-            copy,
-            "it may have records that no other replica has; start the other replicas, or free space for the repair",
-        );
+    /// Frees what has been fetched again of the segments at which repairs have filled the disk. Blocks on the disk.
+    fn unblock_repairs(&self, copies: &[(DamagedCopy, Option<Arc<Partition>>)]) {
+        for (copy, partition) in copies {
+            let partition = partition.as_ref().filter(|partition| partition.log().damage().is_empty());
+            let split = partition.map(|partition| partition.log().split_damaged_copies(partition.high_watermark()));
+            partition.inspect(|partition| partition.trim_damaged_copies());
+            match split {
+                Some(Ok(true)) => {}
+                Some(Err(error)) => self.warn_of_kept_copy(copy, &format!("{error}; {NEEDED}")),
+                Some(Ok(false)) | None => self.warn_of_kept_copy(copy, NEEDED),
+            }
+        }
     }
 
     fn warn_of_kept_copy(&self, copy: &DamagedCopy, reason: &str) {
-        let is_full = self.is_full();
-        if !self.damaged_copies.has_warned_of_space.swap(is_full, Ordering::AcqRel) && is_full {
+        if self.is_full() && !self.damaged_copies.has_warned_of_space.swap(true, Ordering::AcqRel) {
             warn!(dir = %copy.path.display(), "the disk is full, but a damaged copy is kept: {reason}");
         }
     }

@@ -1,11 +1,11 @@
 //! What the partition registry records about damaged replicas while `log_repair.rs` repairs them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use tokio::sync::Notify;
 
-use crate::partition::{BlockingCopy, PartitionKey};
+use crate::partition::PartitionKey;
 
 /// The repair stage of an offline replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,4 @@ pub(in crate::partition) struct Repairs {
     pub(super) retry_due: Notify,
     /// Reopened logs that have not rejoined the ISR yet.
     pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,
-    /// By the position of their directory.
-    pub(super) blocking_copies: Mutex<BTreeMap<usize, Vec<BlockingCopy>>>,
-    pub(super) copy_check_due: Notify,
 }

@@ -20,6 +20,9 @@ use crate::mutex::lock;
 use crate::partition::flushing::flusher::FlushReason;
 use crate::partition::{DurabilityResult, Partition};
 
+/// A follower trims its damaged copies at each roll, and whenever it has appended this much.
+const TRIM_INTERVAL_BYTES: u64 = 1 << 20;
+
 /// A follower's fetch position for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FetchPosition {
@@ -153,14 +156,19 @@ impl Partition {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
             FollowerStep::Append { max_epoch } => {
-                let (active_base, _) = self.log().active_segment();
+                let end_position = || {
+                    let (active_base, size_bytes) = self.log().active_segment();
+                    (active_base, size_bytes / TRIM_INTERVAL_BYTES)
+                };
+                let before = end_position();
                 let appended = self.append_fetched(batches, max_epoch, epoch_starts);
                 if matches!(&appended, Err(AppendError::Storage(error)) if error.is_disk_full()) {
-                    // Only the leader's deletions free space here.
+                    // Only the leader's deletions and the progress of a repair free space here.
                     self.advance_offsets(follower)?;
+                    self.trim_damaged_copies();
                 }
                 appended?;
-                if self.log().active_segment().0 > active_base {
+                if self.dir().may_have_damaged_copies() && end_position() > before {
                     // A repair that waited for the periodic check would fill the disk each time.
                     self.advance_offsets(follower)?;
                     self.trim_damaged_copies();
