@@ -140,7 +140,7 @@ async fn fill_kill_and_recover(mount: &str, reserve: &str) {
 
 #[tokio::test]
 async fn records_are_deleted_although_another_program_has_taken_all_space() {
-    for mount in [MOUNT_EXT4, MOUNT_TMPFS] {
+    for (mount, is_segment_open) in [(MOUNT_EXT4, false), (MOUNT_TMPFS, false), (MOUNT_TMPFS, true)] {
         let Some(disk) = SmallDisk::mount(mount) else { return };
         let broker = disk.start(&[]);
         let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
@@ -148,11 +148,18 @@ async fn records_are_deleted_although_another_program_has_taken_all_space() {
         for index in 0..10 {
             send_once(&cluster, "full", &value(index)).await.unwrap();
         }
-        let path = format!("/proc/{}/root{}/filler", disk.holder.id(), disk.directory.path().display());
-        let mut filler = std::fs::File::create(path).unwrap();
+        let root = format!("/proc/{}/root{}", disk.holder.id(), disk.directory.path().display());
+        let segment = format!("{root}/data/full-0/{:020}.log", 0);
+        let reader = is_segment_open.then(|| std::fs::File::open(segment).unwrap());
+        let mut filler = std::fs::File::create(format!("{root}/filler")).unwrap();
         assert!((0..DISK_BYTES / 1024).any(|_| filler.write_all(&[1; 1024]).is_err()));
         let purge = ["topic", "purge", "full", "--partition", "0", "--before", "10", "-b", &broker.address];
-        let output = Command::new(ottla_path()).args(purge).output().unwrap();
+        let purge = Command::new(ottla_path()).args(purge).stderr(Stdio::piped()).spawn().unwrap();
+        if let Some(reader) = reader {
+            broker.await_line(&["delete records", "No space left on device"]);
+            drop(reader);
+        }
+        let output = purge.wait_with_output().unwrap();
         assert!(output.status.success(), "{output:?}\n{}", broker.log());
         assert_eq!(send_once(&cluster, "full", b"after").await.unwrap().base_offset, 10);
     }

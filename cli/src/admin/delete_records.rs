@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use client::{ClientError, Cluster, TopicPartition};
+use client::{ClientError, Cluster, Retries, TopicPartition};
+use protocol::ErrorCode;
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
 use super::TIMEOUT_MS;
 
 /// The special DeleteRecords offset that stands for the high watermark, and so deletes all records.
 pub(crate) const ALL: i64 = -1;
+
+type LowWatermarks = BTreeMap<TopicPartition, Result<i64, ClientError>>;
 
 /// Deletes the records before each offset, or [`ALL`] records. Returns the new low watermark or the error of each
 /// partition.
@@ -18,7 +21,26 @@ pub(crate) const ALL: i64 = -1;
 pub(crate) async fn delete(
     cluster: &Cluster,
     before: &BTreeMap<TopicPartition, i64>,
-) -> Result<BTreeMap<TopicPartition, Result<i64, ClientError>>, ClientError> {
+) -> Result<LowWatermarks, ClientError> {
+    let (mut results, mut retries) = (delete_once(cluster, before).await?, Retries::default());
+    // A full disk cannot save the deletion while a reader still holds the deleted files.
+    let code = ErrorCode::KAFKA_STORAGE_ERROR;
+    loop {
+        let mut failed = before.clone();
+        failed.retain(|partition, _| matches!(results.get(partition), Some(Err(error)) if error.code() == Some(code)));
+        let Some(Err(failure)) =
+            failed.keys().next().map(|partition| ClientError::check(partition.to_string(), code, None))
+        else {
+            return Ok(results);
+        };
+        if retries.after(failure).await.is_err() {
+            return Ok(results);
+        }
+        results.extend(delete_once(cluster, &failed).await?);
+    }
+}
+
+async fn delete_once(cluster: &Cluster, before: &BTreeMap<TopicPartition, i64>) -> Result<LowWatermarks, ClientError> {
     let mut results = BTreeMap::new();
     let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<DeleteRecordsPartition>>> = BTreeMap::new();
     for (topic_partition, offset) in before {
