@@ -259,7 +259,10 @@ async fn partition_missing_from_response_is_an_error() {
 
 #[tokio::test]
 async fn every_bootstrap_address_is_tried() {
-    let closed_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    // It refuses connections, and keeps its port from being given to a listener.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let closed_address = closed.local_addr().unwrap();
     let address = broker(|call| call.respond_or(|_| Reply::Hangup)).await;
     let cluster = Cluster::connect(&format!("{closed_address}, {address}"), "test").await.unwrap();
     assert_eq!(cluster.topic("t").await.unwrap().partition_count(), 1);

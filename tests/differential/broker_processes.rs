@@ -1,12 +1,13 @@
 //! Starts Apache Kafka and Ottla, and stops them even if the test fails.
 
 use std::fs::File;
-use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+use test_support::ports::free_port;
 
 const KAFKA_VERSION: &str = "4.4.0";
 /// Settings for both brokers. One offsets partition and a short rebalance delay make groups fast. The authorizer is
@@ -93,7 +94,7 @@ struct Ottla {
 impl Ottla {
     fn start(dir: &Path) -> Ottla {
         std::fs::create_dir_all(dir).expect("the directory can be created");
-        let address = free_address().expect("a free port");
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let log = File::create(dir.join("out.log")).expect("the log file can be created");
         let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
         let listeners = format!("listeners=PLAINTEXT://{address}");
@@ -126,8 +127,4 @@ impl Drop for Ottla {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
-}
-
-fn free_address() -> io::Result<SocketAddr> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
 }

@@ -3,8 +3,9 @@
 use std::net::TcpListener;
 
 use protocol::ErrorCode;
+use test_support::ports::free_address;
 
-use super::mock::{MockBroker, log_dir, tls_alert_server, topic, unused_address};
+use super::mock::{MockBroker, log_dir, tls_alert_server, topic};
 use super::{TIMEOUT_MS, doctor};
 
 /// Starts one mock broker per entry of `mocks`, with IDs from 1, and returns the first one's address. Their metadata
@@ -50,7 +51,7 @@ fn every_broker_in_metadata_is_checked() {
     }
 
     let other_brokers =
-        [(3, unused_address()), (4, tls_alert_server()), (5, unresolvable_address()), (6, "0.0.0.0:9092".into())];
+        [(3, free_address()), (4, tls_alert_server()), (5, unresolvable_address()), (6, "0.0.0.0:9092".into())];
     let address = serve(&MockBroker::default(), two_brokers(), &other_brokers);
     let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
     assert_eq!(code, Some(1), "{printed}");

@@ -36,11 +36,6 @@ fn serve_connections(listener: TcpListener, serve: impl Fn(TcpStream) + Send + S
     address
 }
 
-/// Returns an address whose port was free a moment ago.
-pub(crate) fn unused_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
 /// A server that responds with the alert of a TLS server that received plaintext.
 pub(crate) fn tls_alert_server() -> String {
     mock_server(|mut stream| {

@@ -13,11 +13,12 @@ use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use serde_json::Value;
 use test_support::binary_under_test::ottla;
 use test_support::broker_process::BrokerProcess;
+use test_support::ports::{free_address, free_port};
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
-use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};
+use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server};
 
 /// The doctor's timeout: long enough for a busy machine, and short enough for tests that wait for it to expire.
 const TIMEOUT_MS: &str = "2000";
@@ -164,22 +165,21 @@ fn non_kafka_server_is_identified_with_remedy() {
 
 #[test]
 fn unreachable_bootstrap_address_is_reported_with_remedy() {
-    assert!(failed_check(&unused_address(), "tcp").contains("nothing is listening"));
+    assert!(failed_check(&free_address(), "tcp").contains("nothing is listening"));
     assert!(failed_check("no-such-host.invalid:9092", "name").contains("DNS"));
     assert!(failed_check("kafka-0.kafka-headless.default.svc:9092", "name").contains("Kubernetes"));
     assert!(failed_check("localhost", "name").contains("localhost:9092"));
     assert!(failed_check("SSL://localhost:9093", "name").contains("host and port: localhost:9093"));
     let broker = ToolBroker::start(&["broker"]);
-    let both = format!("{},{}", unused_address(), broker.address);
+    let both = format!("{},{}", free_address(), broker.address);
     let (code, printed, _) = doctor(&both, &["--timeout-ms", TIMEOUT_MS]);
     assert!(code == Some(1) && printed.contains("ok    advertised"), "the remaining checks still run: {printed}");
 }
 
 #[test]
 fn unusable_advertised_address_is_reported_with_remedy() {
-    let closed_port = unused_address().rsplit_once(':').unwrap().1.parse().unwrap();
     for (host, port, fragment) in [
-        ("127.0.0.1", closed_port, "KAFKA_ADVERTISED_LISTENERS"),
+        ("127.0.0.1", free_port(), "KAFKA_ADVERTISED_LISTENERS"),
         ("kafka-0.kafka-headless.ns.svc", 9092, "only inside a Kubernetes cluster"),
         ("0.0.0.0", 9092, "wildcard address"),
     ] {
