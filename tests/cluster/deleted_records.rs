@@ -404,7 +404,9 @@ async fn compacted_logs_that_are_all_damaged_are_mixed_only_where_the_leader_is(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_copy_of_a_compacted_log_is_not_used_while_a_replica_is_down() {
-    let mut nodes = one_partition::prepare(&[COMPACTION, &["ottla.tail.cache.bytes=0"]].concat());
+    // A scrubber could make the leader hand over to node 2 before that has reported its loss.
+    let settings = ["ottla.tail.cache.bytes=0", "ottla.log.scrub.bytes.per.second=0"];
+    let mut nodes = one_partition::prepare(&[COMPACTION, &settings].concat());
     one_partition::start(&mut nodes).await;
     send(&nodes, "kept", Some(100)).await;
     nodes.node(3).stop();
@@ -415,6 +417,8 @@ async fn damaged_copy_of_a_compacted_log_is_not_used_while_a_replica_is_down() {
     overwrite(&log(1).join(format!("{:020}.log", 0)), 70);
     nodes.node(2).start();
     one_partition::until_logged(&mut nodes, 2, "waiting for a replica that may be intact").await;
+    // If all other replicas were up, the copy would be used after 20 s.
+    tokio::time::sleep(std::time::Duration::from_secs(25)).await;
     nodes.node(3).start();
     until_state(&mut nodes, 3, |leader, isr| leader == 3 && isr.contains(&2)).await;
     assert!(latest_values(&nodes).await["kept"]);

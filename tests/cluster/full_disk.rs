@@ -276,6 +276,8 @@ async fn damaged_copy_of_a_compacted_log_is_not_used_while_a_replica_is_full() {
     std::fs::write(&filler, vec![1; DISK_BYTES]).unwrap_err();
     producer.send(TOPIC, 0, &record).await.unwrap();
     nodes.kill(3);
+    // Otherwise a leader that finds its damage hands over to broker 3, and no in-sync replica has a log left.
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr == [1]).await;
     let log = nodes.data_dirs()[&3].join(format!("{TOPIC}-0"));
     std::fs::rename(&log, log.with_extension(format!("{:032x}-damaged", 1))).unwrap();
     damage(&nodes.data_dirs()[&1].display().to_string(), 1_000);
