@@ -6,16 +6,18 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use client::Cluster;
+use client::{Cluster, Producer};
 use protocol::ErrorCode;
 use protocol::messages::DeleteTopicsRequest;
 use protocol::messages::delete_topics::DeleteTopicState;
+use protocol::records::Codec;
 use tempfile::TempDir;
+use test_support::backup::run;
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::partition_reader::read_partition;
 use test_support::skips::{self, Missing};
-use test_support::topics::{create_topic, send_once};
+use test_support::topics::{create_topic, current_record_of_size, send_once};
 
 const DISK_BYTES: u64 = 24 << 20;
 const BATCH_BYTES: usize = 300_000;
@@ -64,6 +66,20 @@ impl SmallDisk {
             command.args(["--set", setting]);
         }
         BrokerProcess::start_in_directory(command, Arc::clone(&self.directory))
+    }
+
+    fn path(&self, name: &str) -> String {
+        format!("/proc/{}/root{}/{name}", self.holder.id(), self.directory.path().display())
+    }
+
+    /// Deleting the segment frees no space while it is open.
+    fn open_first_segment(&self) -> std::fs::File {
+        std::fs::File::open(self.path(&format!("data/full-0/{:020}.log", 0))).unwrap()
+    }
+
+    fn take_all_space(&self) {
+        let mut filler = std::fs::File::create(self.path("filler")).unwrap();
+        assert!((0..DISK_BYTES / 1024).any(|_| filler.write_all(&[1; 1024]).is_err()));
     }
 }
 
@@ -138,21 +154,24 @@ async fn fill_kill_and_recover(mount: &str, reserve: &str) {
     assert_eq!(read_partition(&cluster, "kept", 0).await.unwrap().records.len(), 2);
 }
 
+/// Ten batches use up the space that is preallocated for their segment, which a deletion would otherwise free first.
+async fn start_with_records(disk: &SmallDisk) -> (BrokerProcess, Cluster) {
+    let broker = disk.start(&[]);
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    create_topic(&cluster, "full", 1, &[]).await;
+    for index in 0..10 {
+        send_once(&cluster, "full", &value(index)).await.unwrap();
+    }
+    (broker, cluster)
+}
+
 #[tokio::test]
 async fn records_are_deleted_although_another_program_has_taken_all_space() {
     for (mount, is_segment_open) in [(MOUNT_EXT4, false), (MOUNT_TMPFS, false), (MOUNT_TMPFS, true)] {
         let Some(disk) = SmallDisk::mount(mount) else { return };
-        let broker = disk.start(&[]);
-        let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-        create_topic(&cluster, "full", 1, &[]).await;
-        for index in 0..10 {
-            send_once(&cluster, "full", &value(index)).await.unwrap();
-        }
-        let root = format!("/proc/{}/root{}", disk.holder.id(), disk.directory.path().display());
-        let segment = format!("{root}/data/full-0/{:020}.log", 0);
-        let reader = is_segment_open.then(|| std::fs::File::open(segment).unwrap());
-        let mut filler = std::fs::File::create(format!("{root}/filler")).unwrap();
-        assert!((0..DISK_BYTES / 1024).any(|_| filler.write_all(&[1; 1024]).is_err()));
+        let (broker, cluster) = start_with_records(&disk).await;
+        let reader = is_segment_open.then(|| disk.open_first_segment());
+        disk.take_all_space();
         let purge = ["topic", "purge", "full", "--partition", "0", "--before", "10", "-b", &broker.address];
         let purge = Command::new(ottla_path()).args(purge).stderr(Stdio::piped()).spawn().unwrap();
         if let Some(reader) = reader {
@@ -162,6 +181,34 @@ async fn records_are_deleted_although_another_program_has_taken_all_space() {
         let output = purge.wait_with_output().unwrap();
         assert!(output.status.success(), "{output:?}\n{}", broker.log());
         assert_eq!(send_once(&cluster, "full", b"after").await.unwrap().base_offset, 10);
+    }
+}
+
+#[tokio::test]
+async fn retried_purge_keeps_later_records_and_those_of_a_new_topic() {
+    for is_created_again in [false, true] {
+        let Some(disk) = SmallDisk::mount(MOUNT_TMPFS) else { return };
+        let (broker, cluster) = start_with_records(&disk).await;
+        let _reader = disk.open_first_segment();
+        disk.take_all_space();
+        let purge = ["topic", "purge", "full", "-b", &broker.address];
+        let purge = Command::new(ottla_path()).args(purge).stderr(Stdio::piped()).spawn().unwrap();
+        // By then, the pause before the next attempt is long enough for what follows.
+        let (started, failures) = (Instant::now(), ["operation=\"delete records\"", "deleted records may reappear"]);
+        while failures.iter().map(|text| broker.log().matches(text).count()).sum::<usize>() < 5 {
+            assert!(started.elapsed() < DEADLINE, "the purge was not retried:\n{}", broker.log());
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        std::fs::remove_file(disk.path("filler")).unwrap();
+        if is_created_again {
+            run(&broker.address, "topic delete full");
+            create_topic(&cluster, "full", 1, &[]).await;
+        }
+        let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+        let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+        producer.send("full", 0, &[current_record_of_size(1)]).await.unwrap();
+        let output = purge.wait_with_output().unwrap();
+        assert_eq!(read_partition(&cluster, "full", 0).await.unwrap().records.len(), 1, "{output:?}");
     }
 }
 

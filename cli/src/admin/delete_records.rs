@@ -1,10 +1,11 @@
 //! Deletes records from the start of partitions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use client::{ClientError, Cluster, Retries, TopicPartition};
-use protocol::ErrorCode;
+use client::{ClientError, Cluster, Retries, StartOffset, TopicPartition, list_offsets};
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use protocol::{ErrorCode, Uuid};
 
 use super::TIMEOUT_MS;
 
@@ -12,6 +13,7 @@ use super::TIMEOUT_MS;
 pub(crate) const ALL: i64 = -1;
 
 type LowWatermarks = BTreeMap<TopicPartition, Result<i64, ClientError>>;
+type TopicIds = BTreeMap<Arc<str>, Uuid>;
 
 /// Deletes the records before each offset, or [`ALL`] records. Returns the new low watermark or the error of each
 /// partition.
@@ -22,37 +24,65 @@ pub(crate) async fn delete(
     cluster: &Cluster,
     before: &BTreeMap<TopicPartition, i64>,
 ) -> Result<LowWatermarks, ClientError> {
-    let (mut results, mut retries) = (delete_once(cluster, before).await?, Retries::default());
+    let mut topic_ids = BTreeMap::new();
+    let mut results = delete_once(cluster, before, &mut topic_ids).await?;
     // A full disk cannot save the deletion while a reader still holds the deleted files.
-    let code = ErrorCode::KAFKA_STORAGE_ERROR;
+    let (code, mut retries, mut failed) = (ErrorCode::KAFKA_STORAGE_ERROR, Retries::default(), before.clone());
     loop {
-        let mut failed = before.clone();
         failed.retain(|partition, _| matches!(results.get(partition), Some(Err(error)) if error.code() == Some(code)));
         let Some(Err(failure)) =
             failed.keys().next().map(|partition| ClientError::check(partition.to_string(), code, None))
         else {
             return Ok(results);
         };
-        if retries.after(failure).await.is_err() {
-            return Ok(results);
-        }
-        results.extend(delete_once(cluster, &failed).await?);
+        let retry = async {
+            resolve_all(cluster, &mut failed).await?;
+            retries.after(failure).await?;
+            delete_once(cluster, &failed, &mut topic_ids).await
+        };
+        // The other partitions' records are gone, which the caller must report even if this fails.
+        let Ok(retried) = retry.await else { return Ok(results) };
+        results.extend(retried);
     }
 }
 
-async fn delete_once(cluster: &Cluster, before: &BTreeMap<TopicPartition, i64>) -> Result<LowWatermarks, ClientError> {
+/// Replaces [`ALL`] with the current end offset, so that a retry does not delete the records that are written meanwhile.
+async fn resolve_all(cluster: &Cluster, before: &mut BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
+    let unresolved: Vec<_> =
+        before.extract_if(.., |_, offset| *offset == ALL).map(|(partition, _)| partition).collect();
+    before.extend(list_offsets(cluster, &unresolved, StartOffset::Latest).await?);
+    Ok(())
+}
+
+/// Returns a partition's leader. Fails if its topic has been deleted and created again since it was entered in `topic_ids`.
+async fn find_leader(
+    cluster: &Cluster,
+    TopicPartition { topic: name, partition }: &TopicPartition,
+    topic_ids: &mut TopicIds,
+) -> Result<i32, ClientError> {
+    let topic = cluster.topic(name).await?;
+    if *topic_ids.entry(Arc::clone(name)).or_insert(topic.id) != topic.id {
+        let message = Some("it was deleted and created again; the new topic keeps its records".to_owned());
+        ClientError::check(format!("topic {name}"), ErrorCode::UNKNOWN_TOPIC_ID, message)?;
+    }
+    topic.leader(*partition)
+}
+
+async fn delete_once(
+    cluster: &Cluster,
+    before: &BTreeMap<TopicPartition, i64>,
+    topic_ids: &mut TopicIds,
+) -> Result<LowWatermarks, ClientError> {
     let mut results = BTreeMap::new();
     let mut by_leader: BTreeMap<i32, BTreeMap<&str, Vec<DeleteRecordsPartition>>> = BTreeMap::new();
     for (topic_partition, offset) in before {
-        let leader =
-            match cluster.topic(&topic_partition.topic).await.and_then(|topic| topic.leader(topic_partition.partition))
-            {
-                Ok(leader) => leader,
-                Err(error) => {
-                    results.insert(topic_partition.clone(), Err(error));
-                    continue;
-                }
-            };
+        let leader = match find_leader(cluster, topic_partition, topic_ids).await {
+            Ok(leader) => leader,
+            Err(error) => {
+                results.insert(topic_partition.clone(), Err(error));
+                continue;
+            }
+        };
         let partition = DeleteRecordsPartition { partition_index: topic_partition.partition, offset: *offset };
         by_leader.entry(leader).or_default().entry(&topic_partition.topic).or_default().push(partition);
     }
