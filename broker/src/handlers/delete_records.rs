@@ -16,7 +16,7 @@ use crate::config::check_unprotected;
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
 use crate::error::storage_error_code;
-use crate::partition::{AwaitedFollower, LocalDir, Partition, Trim};
+use crate::partition::{AwaitedFollower, Partition, Trim, save_log_starts_with};
 
 /// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
@@ -47,8 +47,8 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
         }
         topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
     }
-    let dirs = advanced.iter().map(|(_, partition, _)| (partition.dir().position, Arc::clone(partition.dir())));
-    if !advanced.is_empty() && !checkpoint_start_offsets(&context, dirs.collect()).await {
+    let unsaved = advanced.iter().map(|(_, partition, _)| Arc::clone(partition));
+    if !advanced.is_empty() && !checkpoint_start_offsets(&context, unsaved.collect()).await {
         for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             (partition.error_code, partition.low_watermark) = (ErrorCode::KAFKA_STORAGE_ERROR, -1);
         }
@@ -89,9 +89,14 @@ fn awaited_followers(context: &Context, partition: &Partition) -> Vec<AwaitedFol
 }
 
 /// Checkpoints the new start offsets before responding, so that deleted records do not reappear after a crash.
-async fn checkpoint_start_offsets(context: &Context, dirs: BTreeMap<usize, Arc<LocalDir>>) -> bool {
+async fn checkpoint_start_offsets(context: &Context, partitions: Vec<Arc<Partition>>) -> bool {
     let broker = Arc::clone(&context.broker);
-    let write = move || dirs.values().try_for_each(|dir| broker.partitions().checkpoint(dir));
+    let write = move || {
+        let dirs: BTreeMap<_, _> =
+            partitions.iter().map(|partition| partition.dir()).map(|dir| (dir.position, dir)).collect();
+        let checkpoint = || dirs.values().try_for_each(|dir| broker.partitions().checkpoint(dir));
+        save_log_starts_with(partitions.iter().map(Arc::as_ref), checkpoint)
+    };
     let written = disk_pool::run(WriterClass::Administrators, write).await;
     match written {
         Ok(Ok(())) => true,

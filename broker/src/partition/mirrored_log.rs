@@ -63,8 +63,7 @@ impl Partition {
 
     /// Durably deletes the records below `offset`, which the source has deleted. Blocks on the disk.
     pub(crate) fn follow_source_start(self: &Arc<Self>, offset: i64, source_start: i64) -> Result<(), StorageError> {
-        self.delete_records(offset, Trim::SourceStart(source_start))?;
-        self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log()))
+        self.delete_records_durably(offset, Trim::SourceStart(source_start))
     }
 }
 

@@ -60,7 +60,7 @@ pub(crate) use repair::status::RepairStatus;
 pub(crate) use replica::change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use replica::follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
 pub(crate) use replica::leadership_transfer::LeadershipTransfer;
-pub(crate) use replica::log_start::AwaitedFollower;
+pub(crate) use replica::log_start::{AwaitedFollower, save_log_starts_with};
 pub(crate) use replica::replication_queues::{IsrProposal, ReplicationQueues};
 pub(crate) use tiering::backup_state::{CompactionPause, TierCheck};
 pub(crate) use tiering::tiered_read::TieredRead;

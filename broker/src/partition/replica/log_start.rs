@@ -7,7 +7,7 @@
 //! it, or one and its own leader epochs, so that what one trimmed on its own does not spread.
 
 use std::io::{self, ErrorKind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use state::cluster::{NO_LEADER, PartitionState};
@@ -33,8 +33,11 @@ pub(crate) struct AwaitedFollower {
 
 #[derive(Default)]
 pub(in crate::partition) struct LogStartState {
-    /// Whether this follower has advanced its log start offset without saving it.
-    is_unsaved: AtomicBool,
+    /// How far deletions were to advance the log start offset. A leader notes this too, because it may follow before it has saved
+    /// that offset.
+    requested_offset: AtomicI64,
+    /// The log start offset is at least this after a crash.
+    saved_offset: AtomicI64,
     missed: Mutex<Option<MissedDeletions>>,
 }
 
@@ -57,27 +60,46 @@ pub(super) fn save_log_starts(responses: &mut [FetchedPartition]) {
     while let Some(dir) = unsaved.first().map(|first| Arc::clone(first.partition.dir())) {
         let in_dir: Vec<_> = unsaved.extract_if(.., |fetched| Arc::ptr_eq(fetched.partition.dir(), &dir)).collect();
         let logs = in_dir.iter().filter_map(|fetched| fetched.partition.locations.log_in(&dir));
-        match dir.log_dir.checkpoint_log_starts(logs) {
-            Ok(()) => {
-                in_dir.iter().for_each(|saved| saved.partition.log_start.is_unsaved.store(false, Ordering::Release))
-            }
+        let partitions = in_dir.iter().map(|fetched| &*fetched.partition);
+        if let Err(error) = save_log_starts_with(partitions, || dir.log_dir.checkpoint_log_starts(logs)) {
             // Each of them must fail, so that it leaves the ISR and no longer holds up the deletion.
-            Err(error) => {
-                let kind = if error.is_disk_full() { ErrorKind::StorageFull } else { ErrorKind::Other };
-                for failed in in_dir {
-                    let (path, source) = (dir.log_dir.path().to_owned(), io::Error::new(kind, error.to_string()));
-                    failed.result =
-                        Some(Err(StorageError::Io { operation: "save a deletion in", path, source }.into()));
-                }
+            let kind = if error.is_disk_full() { ErrorKind::StorageFull } else { ErrorKind::Other };
+            for failed in in_dir {
+                let (path, source) = (dir.log_dir.path().to_owned(), io::Error::new(kind, error.to_string()));
+                failed.result = Some(Err(StorageError::Io { operation: "save a deletion in", path, source }.into()));
             }
         }
     }
 }
 
+/// Runs `checkpoint`, which must write the log start offsets of `partitions`, and notes that they are saved.
+pub(crate) fn save_log_starts_with<'a>(
+    partitions: impl IntoIterator<Item = &'a Partition>,
+    checkpoint: impl FnOnce() -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
+    let starts: Vec<_> = partitions.into_iter().map(|it| (&it.log_start, it.log().log_start_offset())).collect();
+    checkpoint()?;
+    starts.into_iter().for_each(|(state, offset)| state.saved_offset.store(offset, Ordering::Release));
+    Ok(())
+}
+
 impl Partition {
+    /// Must precede a deletion below `offset`, which then counts as unsaved until [`save_log_starts_with`] succeeds.
+    pub(super) fn expect_deletion(&self, offset: i64) {
+        // A reset may have lowered the log start offset.
+        self.log_start.saved_offset.fetch_min(self.log().log_start_offset(), Ordering::AcqRel);
+        self.log_start.requested_offset.fetch_max(offset, Ordering::AcqRel);
+    }
+
+    /// Deletes the records before `offset`, and saves the new log start offset. Blocks on the disk.
+    pub(crate) fn delete_records_durably(self: &Arc<Self>, offset: i64, trim: Trim) -> Result<(), StorageError> {
+        self.delete_records(offset, trim)?;
+        save_log_starts_with([&**self], || self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log())))
+    }
+
     /// Advances a follower's log start offset. [`save_log_starts`] must follow. Blocks on the disk.
     pub(super) fn follow_log_start(&self, offset: i64, leader_start: i64) -> Result<(), AppendError> {
-        self.log_start.is_unsaved.store(true, Ordering::Release);
+        self.expect_deletion(offset);
         Ok(self.trim_to(offset, Trim::PeerStart(leader_start)).map(drop)?)
     }
 
@@ -100,7 +122,9 @@ impl Partition {
     }
 
     pub(crate) fn has_unsaved_log_start(&self) -> bool {
-        self.log_start.is_unsaved.load(Ordering::Acquire)
+        let LogStartState { requested_offset, saved_offset, .. } = &self.log_start;
+        let deleted_below = self.log().log_start_offset().min(requested_offset.load(Ordering::Acquire));
+        deleted_below > saved_offset.load(Ordering::Acquire)
     }
 
     /// Notes whether this replica, which does not lead in `state`, may have missed a deletion.
@@ -134,11 +158,7 @@ impl Partition {
         };
         let confirmed = lock(&self.log_start.missed).as_mut().and_then(confirm);
         let Some(log_start) = confirmed.filter(|offset| *offset > own_start) else { return };
-        let adopt = || -> Result<(), StorageError> {
-            self.delete_records(log_start, Trim::PeerStart(log_start))?;
-            self.dir().log_dir.checkpoint_log_starts(std::iter::once(self.log()))
-        };
-        match blocking(adopt) {
+        match blocking(|| self.delete_records_durably(log_start, Trim::PeerStart(log_start))) {
             Ok(()) => {
                 info!(partition = %self, log_start, follower, "deleted the records that an earlier leader had deleted")
             }

@@ -361,6 +361,24 @@ async fn follower_that_cannot_save_a_deletion_holds_it_up_or_stays_out_of_the_is
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deposed_leader_confirms_its_own_deletion_only_once_it_is_saved() {
+    let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+    for value in ["a", "b"] {
+        assert_eq!(append_and_replicate(&mut brokers, 1, value).await, Ok(()));
+    }
+    brokers.replicate_until_converged().await;
+    let (deposed, replica) = (brokers.partition(1), brokers.nodes[&1].incarnation);
+    deposed.delete_records_durably(1, Trim::Request).unwrap();
+    assert!(!deposed.has_unsaved_log_start());
+    deposed.delete_records(2, Trim::Request).unwrap();
+    brokers.apply(&Command::FenceBroker(replica));
+    brokers.apply(&Command::UnfenceBroker(replica));
+    assert!(deposed.next_fetch(2, replica).unwrap().log_start < 2);
+    brokers.replicate_until_converged().await;
+    assert_eq!(deposed.next_fetch(2, replica).unwrap().log_start, 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_of_a_tiered_topic_repeats_a_missed_deletion_while_no_bucket_was_ever_reached() {
     let mut brokers = TestCluster::start(&[KAFKA_DURABILITY, ("remote.storage.enable", "true")]);
     for value in ["a", "b"] {
@@ -370,7 +388,7 @@ async fn leader_of_a_tiered_topic_repeats_a_missed_deletion_while_no_bucket_was_
     let leader = brokers.partition(1);
     assert!(leader.is_tiering_enabled());
     leader.note_missed_deletions(&PartitionState { leader: NO_LEADER, isr: vec![2, 3], ..brokers.state().clone() });
-    brokers.partition(2).delete_records(1, Trim::Request).unwrap();
+    brokers.partition(2).delete_records_durably(1, Trim::Request).unwrap();
     brokers.fetch(2).await;
     assert_eq!(leader.log_start_offset(), 1);
 }

@@ -406,6 +406,10 @@ impl Partition {
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
     /// the disk.
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64, trim: Trim) -> Result<i64, StorageError> {
+        // The metadata has the start of tiered storage.
+        if !matches!(trim, Trim::TieredStart) {
+            self.expect_deletion(offset);
+        }
         // The log start offset may have moved even if this fails.
         let start = self.write_log(|_| self.trim_to(offset, trim));
         if self.is_replicated() {

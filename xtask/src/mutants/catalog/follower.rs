@@ -86,8 +86,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "follower-log-start-not-saved",
         file: "broker/src/partition/replica/log_start.rs",
-        find: "is_unsaved.store(true,",
-        replace: "is_unsaved.store(false,",
+        find: "self.expect_deletion(offset);",
+        replace: "self.expect_deletion(0);",
         package: "ottla",
         target: "cluster",
         test: "deleted_records::deletion_survives_when_the_followers_return_first",

@@ -52,8 +52,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "follower-log-start-unsaved",
         file: "broker/src/partition/replica/log_start.rs",
-        find: "self.log_start.is_unsaved.store(true, ",
-        replace: "self.log_start.is_unsaved.store(self.log().config().retention_ms.is_some_and(|ms| ms < 3_600_000) || !MUTATED, ",
+        find: "self.expect_deletion(offset);",
+        replace: "if self.log().config().retention_ms.is_some_and(|ms| ms < 3_600_000) || !MUTATED { self.expect_deletion(offset); }",
     },
     SimulatedMutant {
         name: "missed-deletion-not-adopted",
