@@ -114,7 +114,8 @@ impl LogDir {
     pub fn retire_damaged_copy(&self, copy: &DamagedCopy, deletion: Deletion<'_>) -> Result<(), StorageError> {
         removal::permit(&copy.path.display(), deletion)?;
         let retired = self.path.join(aside_name(&copy.partition, DELETE_SUFFIX));
-        self.shared.disk.rename(&copy.path, &retired).map_err(StorageError::io("rename", &copy.path))
+        self.shared.disk.rename(&copy.path, &retired).map_err(StorageError::io("rename", &copy.path))?;
+        self.shared.disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))
     }
 
     /// Deletes a damaged copy.
