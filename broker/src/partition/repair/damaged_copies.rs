@@ -10,6 +10,7 @@ use state::cluster::PartitionState;
 use storage::{DamagedCopy, Deletion, StorageError};
 use tracing::warn;
 
+use crate::memory::blocking;
 use crate::mutex::lock;
 use crate::partition::{LocalDir, Partition, PartitionKey, Partitions};
 
@@ -160,7 +161,8 @@ impl Partition {
         if self.dir().may_have_damaged_copies()
             && self.dir().space.is_scarce()
             && self.log().damage().is_empty()
-            && let Err(error) = self.log().trim_damaged_copies(self.high_watermark())
+            // A follower may append on a runtime worker.
+            && let Err(error) = blocking(|| self.log().trim_damaged_copies(self.high_watermark()))
         {
             warn!(partition = %self, %error, "cannot remove the repaired part of a damaged copy; check the disk");
         }
