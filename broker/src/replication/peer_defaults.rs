@@ -20,7 +20,7 @@ const BYTES_KEY: &str = "log.retention.bytes";
 /// In order of precedence, each with its unit in milliseconds.
 const TIME_KEYS: [(&str, u64); 3] =
     [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
-const BROKER_RESOURCE: i8 = 4;
+pub(super) const BROKER_RESOURCE: i8 = 4;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long an answer holds, unless that broker restarts or this one's defaults change.
 const EQUAL_ANSWER_LIFETIME: Duration = Duration::from_secs(300);

@@ -14,11 +14,11 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::warn;
 
+use super::peer_defaults::BROKER_RESOURCE;
 use crate::cluster::Cluster;
 use crate::partition::Partition;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-const BROKER_RESOURCE_TYPE: i8 = 4;
 
 /// The size of each other follower's log, or `None` if that replica is unavailable.
 type LogSizes = BTreeMap<i32, Option<i64>>;
@@ -77,7 +77,7 @@ async fn log_sizes(cluster: &Cluster, partition: &Partition, leader: i32) -> Log
 async fn log_size(cluster: &Cluster, partition: &Partition, broker: i32) -> Result<Option<i64>, ClientError> {
     let connection = cluster.peers().connect(&cluster.image(), broker).await?;
     let resources = vec![DescribeConfigsResource {
-        resource_type: BROKER_RESOURCE_TYPE,
+        resource_type: BROKER_RESOURCE,
         resource_name: broker.to_string(),
         configuration_keys: Some(vec![WARNING_KEY.into()]),
     }];
