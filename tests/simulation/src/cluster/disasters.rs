@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::clients::visitor;
 use super::damage::{Pending, replace_disks};
+use super::full_disk_repair;
 use super::node::Node;
 use super::world::World;
 
@@ -24,11 +25,18 @@ pub(super) enum Disaster {
     MistakenRecovery,
     /// The in-sync brokers start without their disks, which return one by one.
     AbsentDisks,
+    /// Every replica of a partition is damaged, and the one that the others need is repaired on a full disk.
+    FullDiskRepair,
 }
 
 impl Disaster {
-    pub(super) const ALL: &[Disaster] =
-        &[Disaster::LongOutage, Disaster::LostMajority, Disaster::MistakenRecovery, Disaster::AbsentDisks];
+    pub(super) const ALL: &[Disaster] = &[
+        Disaster::LongOutage,
+        Disaster::LostMajority,
+        Disaster::MistakenRecovery,
+        Disaster::AbsentDisks,
+        Disaster::FullDiskRepair,
+    ];
 }
 
 /// Returns whether anything has happened.
@@ -39,7 +47,7 @@ pub(super) async fn strike(world: &World) -> bool {
     let is_possible = |disaster: &Disaster| match disaster {
         Disaster::LongOutage => true,
         Disaster::LostMajority => is_replicated,
-        Disaster::MistakenRecovery => world.has_replicas(),
+        Disaster::MistakenRecovery | Disaster::FullDiskRepair => world.has_replicas(),
         // The metadata must outlast them.
         Disaster::AbsentDisks => world.plan.has_controller && world.nodes().len() == 3,
     };
@@ -50,6 +58,7 @@ pub(super) async fn strike(world: &World) -> bool {
     match disaster {
         Disaster::MistakenRecovery => recover_by_mistake(world, &world.any_node()).await,
         Disaster::AbsentDisks => start_without_disks(world).await,
+        Disaster::FullDiskRepair => full_disk_repair::strike(world).await,
         Disaster::LongOutage | Disaster::LostMajority => crash_all(world, &nodes, disaster).await,
     }
     true

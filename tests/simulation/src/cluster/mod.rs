@@ -13,6 +13,7 @@ mod damage;
 mod disasters;
 mod drill;
 mod faults;
+mod full_disk_repair;
 mod import;
 mod last_copy;
 mod ledger;
