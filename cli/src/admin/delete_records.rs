@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use client::{ClientError, Cluster, Retries, StartOffset, TopicPartition, list_offsets};
+use client::{ClientError, Cluster, Retries, TopicPartition};
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::{ErrorCode, Uuid};
+use tokio::task::JoinSet;
 
-use super::TIMEOUT_MS;
+use super::{TIMEOUT_MS, topics};
 
 /// The special DeleteRecords offset that stands for the high watermark, and so deletes all records.
 pub(crate) const ALL: i64 = -1;
@@ -24,34 +25,40 @@ pub(crate) async fn delete(
     cluster: &Cluster,
     before: &BTreeMap<TopicPartition, i64>,
 ) -> Result<LowWatermarks, ClientError> {
-    let mut topic_ids = BTreeMap::new();
-    let mut results = delete_once(cluster, before, &mut topic_ids).await?;
+    let (mut pending, mut topic_ids) = (with_fixed_offsets(cluster, before).await, BTreeMap::new());
+    let mut results = delete_once(cluster, &pending, &mut topic_ids).await?;
     // A full disk cannot save the deletion while a reader still holds the deleted files.
-    let (code, mut retries, mut failed) = (ErrorCode::KAFKA_STORAGE_ERROR, Retries::default(), before.clone());
+    let (code, mut retries) = (ErrorCode::KAFKA_STORAGE_ERROR, Retries::default());
     loop {
-        failed.retain(|partition, _| matches!(results.get(partition), Some(Err(error)) if error.code() == Some(code)));
+        pending.retain(|partition, offset| {
+            *offset != ALL && matches!(results.get(partition), Some(Err(error)) if error.code() == Some(code))
+        });
         let Some(Err(failure)) =
-            failed.keys().next().map(|partition| ClientError::check(partition.to_string(), code, None))
+            pending.keys().next().map(|partition| ClientError::check(partition.to_string(), code, None))
         else {
             return Ok(results);
         };
-        let retry = async {
-            resolve_all(cluster, &mut failed).await?;
-            retries.after(failure).await?;
-            delete_once(cluster, &failed, &mut topic_ids).await
-        };
+        if retries.after(failure).await.is_err() {
+            return Ok(results);
+        }
         // The other partitions' records are gone, which the caller must report even if this fails.
-        let Ok(retried) = retry.await else { return Ok(results) };
+        let Ok(retried) = delete_once(cluster, &pending, &mut topic_ids).await else { return Ok(results) };
         results.extend(retried);
     }
 }
 
-/// Replaces [`ALL`] with the current end offset, so that a retry does not delete the records that are written meanwhile.
-async fn resolve_all(cluster: &Cluster, before: &mut BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
-    let unresolved: Vec<_> =
-        before.extract_if(.., |_, offset| *offset == ALL).map(|(partition, _)| partition).collect();
-    before.extend(list_offsets(cluster, &unresolved, StartOffset::Latest).await?);
-    Ok(())
+/// Replaces [`ALL`] with the end offset, so that a retry spares the records that are written meanwhile. Where that is unknown,
+/// the deletion reports why.
+async fn with_fixed_offsets(
+    cluster: &Cluster,
+    before: &BTreeMap<TopicPartition, i64>,
+) -> BTreeMap<TopicPartition, i64> {
+    let (mut fixed, mut whole): (_, Vec<_>) = (before.clone(), before.keys().cloned().collect());
+    whole.retain(|partition| before[partition] == ALL);
+    if !whole.is_empty() {
+        fixed.extend(topics::end_offsets(cluster, &whole).await.unwrap_or_default());
+    }
+    fixed
 }
 
 /// Returns a partition's leader. Fails if its topic has been deleted and created again since it was entered in `topic_ids`.
@@ -86,10 +93,16 @@ async fn delete_once(
         let partition = DeleteRecordsPartition { partition_index: topic_partition.partition, offset: *offset };
         by_leader.entry(leader).or_default().entry(&topic_partition.topic).or_default().push(partition);
     }
+    // A leader may wait long for its followers, and a later request could then reach a new topic with the same name.
+    let mut responses = JoinSet::new();
     for (leader, topics) in by_leader {
         let topic = |(name, partitions): (&str, _)| DeleteRecordsTopic { name: name.into(), partitions };
         let request = DeleteRecordsRequest { topics: topics.into_iter().map(topic).collect(), timeout_ms: TIMEOUT_MS };
-        for topic in cluster.broker(leader).await?.send(&request).await?.topics {
+        let broker = cluster.broker(leader).await?;
+        responses.spawn(async move { broker.send(&request).await });
+    }
+    for response in responses.join_all().await {
+        for topic in response?.topics {
             for partition in topic.partitions {
                 let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
                 let result = ClientError::check(topic_partition.to_string(), partition.error_code, None);
