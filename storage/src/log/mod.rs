@@ -496,6 +496,7 @@ impl PartitionLog {
         let disk = &*self.shared.disk;
         if let Some(active) = self.segments().last() {
             active.seal(disk)?;
+            active.flush(disk)?;
             active.close();
             manifest::seal(disk, &self.dir, &self.segments(), true);
             // Fsync the directory, because the index files may have been created just now.

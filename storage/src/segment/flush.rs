@@ -78,7 +78,11 @@ impl Segment {
             indexes.time.write_and_sync(disk)?;
             indexes.aborted.write_and_sync(disk)?;
         }
-        self.release_excess_space(disk)
+        let was_torn = self.torn.load(Ordering::Acquire);
+        self.release_excess_space(disk)?;
+        // A power loss must not bring a partial batch back, because the manifest is about to list the segment's size.
+        self.dirty.fetch_or(was_torn, Ordering::AcqRel);
+        Ok(())
     }
 
     /// Like `seal`, but does not fsync the index files. The caller must make them and their directory entries durable.

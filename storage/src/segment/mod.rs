@@ -92,7 +92,8 @@ pub(crate) struct Segment {
     last_append_ms: AtomicI64,
     /// Whether the file has unflushed bytes.
     dirty: AtomicBool,
-    /// Whether a partial batch may follow the last complete batch, so that the file must still be truncated.
+    /// Whether a partial batch may follow the last complete batch, if only after a power loss, so that the file must still be
+    /// truncated and flushed.
     torn: AtomicBool,
     /// Whether one of the files looked damaged, and has not been checked since.
     is_suspect: AtomicBool,
@@ -378,11 +379,11 @@ impl Segment {
         }
         self.preallocate(&*file, position + bytes.len() as u64, preallocate_bytes)?;
         if let Err(error) = file.write_at(bytes, position) {
-            self.torn.store(true, Ordering::Release);
             // If the truncation fails too, the next append retries it, and recovery truncates whatever remains.
             if let Err(error) = self.truncate_file_at(&*file, position) {
                 warn!(%error, "failed to truncate a partially written batch");
             }
+            self.mark_torn();
             return Err(StorageError::io("write", &self.path)(error));
         }
         self.dirty.store(true, Ordering::Release);

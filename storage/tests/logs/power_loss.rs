@@ -124,6 +124,40 @@ fn segment_recovered_after_a_kill_survives_power_loss() {
     }
 }
 
+/// A write that fails on a full disk is truncated at once, but nothing is appended afterwards that would flush the file.
+#[test]
+fn partial_batch_does_not_return_to_a_closed_segment() {
+    for (seed, restarts_cleanly) in (0..CRASHES).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
+        let open = || {
+            let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+            let config = LogConfig { segment_bytes: 100, ..test_support::log_fixture::config() };
+            let log = dir.open_log(&partition(0), topic_id(1), config);
+            (dir, log.unwrap_or_else(|error| panic!("seed {seed}, clean restart: {restarts_cleanly}: {error}")))
+        };
+        let append = |(dir, log): (LogDir, PartitionLog)| {
+            log.append_as_leader(plain_batch(1, 7, b"v"), 0, AppendOrigin::Client, 7).unwrap();
+            log.flush().unwrap();
+            dir.checkpoint(std::iter::once(&log)).unwrap();
+        };
+        append(open());
+        let file = disk.open(Path::new(&format!("/data/{}/00000000000000000000.log", partition(0))), false).unwrap();
+        let size_bytes = file.len().unwrap();
+        file.write_at(&plain_batch(1, 7, &[b'v'; 5_000])[..4_000], size_bytes).unwrap();
+        file.set_len(size_bytes).unwrap();
+        drop(file);
+        disk.end_process();
+        if restarts_cleanly {
+            let (dir, log) = open();
+            log.close().unwrap();
+            dir.close_clean(std::iter::once(&log)).unwrap();
+        }
+        append(open());
+        disk.restart(&mut rng);
+        assert_eq!(open().1.log_end_offset(), 2, "seed {seed}");
+    }
+}
+
 /// A log's first append creates a directory and files, whose names must become durable with the record. The power
 /// fails at each step, either directly or after a kill and restart at that step. There are two logs, because one fsync
 /// of the log directory may cover both.

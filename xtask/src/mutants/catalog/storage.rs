@@ -16,8 +16,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "short-write-left-behind",
         file: "storage/src/segment/mod.rs",
-        find: "            self.torn.store(true, Ordering::Release);\n",
-        replace: "return Err(StorageError::io(\"write\", &self.path)(error));\n",
+        find: "if let Err(error) = file.write_at(bytes, position) {\n",
+        replace: "if let Err(error) = file.write_at(bytes, position) {\nreturn Err(StorageError::io(\"write\", &self.path)(error));\n",
         package: "storage",
         target: "logs",
         test: "disk_errors::short_write_is_truncated",
