@@ -1,6 +1,7 @@
 //! `ottla cluster remove`, and the cordon that keeps replicas off a broker.
 
 use fastrand::Rng;
+use test_support::supervisor::Supervisor;
 
 use super::{await_exit, prepare, run, run_failing, run_ok, start, until_logged, until_quorum, until_replicas};
 use crate::acked_record_checks::check_acknowledged;
@@ -16,7 +17,7 @@ async fn three_nodes_grow_to_five_and_back_with_controller_failovers_in_the_midd
     let (mut nodes, joiners) = prepare(5, 3, &[&SETTINGS[..], &[SECRET]].concat());
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
-    let restart_controller = async |nodes: &mut test_support::supervisor::Supervisor| {
+    let restart_controller = async |nodes: &mut Supervisor| {
         let controller = nodes.controller().await;
         if let Some(node) = nodes.nodes.get_mut(&controller) {
             node.kill();
@@ -35,7 +36,13 @@ async fn three_nodes_grow_to_five_and_back_with_controller_failovers_in_the_midd
     let mut removed = nodes.nodes.split_off(&4);
     run_ok(&nodes, "cluster remove 4,5 --no-wait");
     restart_controller(&mut nodes).await;
-    run_ok(&nodes, "cluster remove 4-9 --if-present");
+    // The command is rightly refused until the new controller has heard from a majority of the remaining voters.
+    let remove = async |nodes: &Supervisor| {
+        let output = run(nodes, "cluster remove 4-9 --if-present");
+        if output.stderr.contains("would have no majority") { Err(output.stderr) } else { Ok(output) }
+    };
+    let output = nodes.wait_until("the remaining voters are up", remove).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
     removed.values_mut().for_each(await_exit);
     until_quorum(&mut nodes, &[1, 2, 3], &[]).await;
 
