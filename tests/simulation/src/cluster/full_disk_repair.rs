@@ -57,7 +57,7 @@ pub(super) async fn strike(world: &World) {
     fill(None);
 }
 
-/// Lets the repair go on for a while. Half of the time, it ends in a crash at a rename, by which a segment is split.
+/// Lets the repair run for a while. Half of the time, the broker then crashes at a rename, such as those of a split.
 async fn run_or_crash(world: &World, node: &Node) {
     let (process, deadline) = (node.process(), simos::elapsed() + STEP_TIME);
     let crashes = world.one_in(2);
