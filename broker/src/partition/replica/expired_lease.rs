@@ -102,7 +102,7 @@ mod tests {
 
     use super::*;
     use crate::error::AppendRejection;
-    use crate::partition::replica::replication_tests::{KAFKA_DURABILITY, TOPIC, TestCluster};
+    use crate::partition::replica::tests::{KAFKA_DURABILITY, TOPIC, TestCluster};
     use crate::partition::{AppendJob, ResponseIndex, append_batches, fixture};
 
     #[test]

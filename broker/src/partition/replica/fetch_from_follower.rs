@@ -57,7 +57,7 @@ mod tests {
     use super::*;
     use crate::partition::FetchWaiter;
     use crate::partition::fixture::DEADLINE;
-    use crate::partition::replica::replication_tests::{KAFKA_DURABILITY, TOPIC, TestCluster};
+    use crate::partition::replica::tests::{KAFKA_DURABILITY, TOPIC, TestCluster};
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn in_sync_followers_serve_committed_records() {

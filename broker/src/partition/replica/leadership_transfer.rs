@@ -78,7 +78,7 @@ mod tests {
 
     use super::*;
     use crate::error::AppendRejection;
-    use crate::partition::replica::replication_tests::{KAFKA_DURABILITY, TestCluster};
+    use crate::partition::replica::tests::{KAFKA_DURABILITY, TestCluster};
     use crate::partition::{AppendJob, ResponseIndex, append_batches, fixture};
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,7 +11,7 @@ pub(super) mod leader_state;
 pub(super) mod leadership_transfer;
 pub(super) mod log_start;
 pub(super) mod replication_queues;
-#[cfg(test)]
-pub(super) mod replication_tests;
 pub(super) mod role;
+#[cfg(test)]
+mod tests;
 pub(super) mod tombstones;
