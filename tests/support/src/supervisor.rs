@@ -193,6 +193,20 @@ impl Node {
         }
         Ok(())
     }
+
+    fn kill_without_panicking(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+/// A node that a test has taken from its supervisor must not outlive the test's failure either.
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill_without_panicking();
+    }
 }
 
 /// Sends one request on a new connection, without retries.
@@ -330,10 +344,7 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        for process in self.nodes.values_mut().filter_map(|node| node.process.as_mut()) {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.nodes.values_mut().for_each(Node::kill_without_panicking);
         let panicked = self.nodes.values().find(|node| node.log().contains("panicked at")).map(|node| node.id);
         if panicked.is_none() && !std::thread::panicking() {
             return;
