@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use client::{ClientError, Cluster, TopicPartition};
+use client::{ClientError, Cluster, Connection, TopicPartition};
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 
 /// The offset of the next record to be written.
@@ -31,41 +31,44 @@ pub(crate) async fn for_timestamp(
     timestamp: i64,
 ) -> Result<OffsetResults, ClientError> {
     let mut found = OffsetResults::new();
-    let mut by_leader: BTreeMap<i32, BTreeMap<String, Vec<ListOffsetsPartition>>> = BTreeMap::new();
+    let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
     let mut topics: BTreeMap<std::sync::Arc<str>, _> = BTreeMap::new();
     for topic_partition in topic_partitions {
         if !topics.contains_key(&topic_partition.topic) {
             topics.insert(topic_partition.topic.clone(), cluster.topic(&topic_partition.topic).await?);
         }
         match topics[&topic_partition.topic].leader(topic_partition.partition) {
-            Ok(leader) => {
-                let partition = ListOffsetsPartition {
-                    partition_index: topic_partition.partition,
-                    timestamp,
-                    ..Default::default()
-                };
-                by_leader
-                    .entry(leader)
-                    .or_default()
-                    .entry(topic_partition.topic.to_string())
-                    .or_default()
-                    .push(partition);
-            }
+            Ok(leader) => by_leader.entry(leader).or_default().push(topic_partition),
             Err(error) => {
                 found.insert(topic_partition, Err(error));
             }
         }
     }
-    for (leader, topics) in by_leader {
-        let topic = |(name, partitions)| ListOffsetsTopic { name, partitions };
-        let topics = topics.into_iter().map(topic).collect();
-        let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-        for topic in cluster.broker(leader).await?.send(&request).await?.topics {
-            for partition in topic.partitions {
-                let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                let result = ClientError::check(topic_partition.to_string(), partition.error_code, None);
-                found.insert(topic_partition, result.map(|()| partition.offset));
-            }
+    for (leader, partitions) in by_leader {
+        found.extend(on_leader(&*cluster.broker(leader).await?, &partitions, timestamp).await?);
+    }
+    Ok(found)
+}
+
+/// Like [`for_timestamp`], with one request to the leader of all `partitions`.
+pub(super) async fn on_leader(
+    leader: &Connection,
+    partitions: &[TopicPartition],
+    timestamp: i64,
+) -> Result<OffsetResults, ClientError> {
+    let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
+    for TopicPartition { topic, partition } in partitions {
+        let requested = ListOffsetsPartition { partition_index: *partition, timestamp, ..Default::default() };
+        topics.entry(topic).or_default().push(requested);
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| ListOffsetsTopic { name: name.into(), partitions });
+    let request = ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() };
+    let mut found = OffsetResults::new();
+    for topic in leader.send(&request).await?.topics {
+        for partition in topic.partitions {
+            let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
+            let result = ClientError::check(topic_partition.to_string(), partition.error_code, None);
+            found.insert(topic_partition, result.map(|()| partition.offset));
         }
     }
     Ok(found)
