@@ -21,6 +21,7 @@ use bytes::Bytes;
 use protocol::api::{Message, Request};
 use protocol::frame::{self, RequestHeader};
 use protocol::messages::api_versions::ApiVersion;
+use protocol::messages::delete_records::DeleteRecordsByIdRequest;
 use protocol::messages::*;
 use protocol::wire::{Decoder, SHARED_MIN_BYTES};
 use tokio::time::sleep;
@@ -120,7 +121,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         }),
         async_immediate::<CreateTopicsRequest, _, _>(0..=7, handlers::create_topics::handle),
         async_immediate::<DeleteTopicsRequest, _, _>(0..=6, handlers::delete_topics::handle),
-        async_immediate::<DeleteRecordsRequest, _, _>(0..=2, handlers::delete_records::handle),
+        async_immediate::<DeleteRecordsByIdRequest, _, _>(0..=2, handlers::delete_records::handle),
         async_deferred::<InitProducerIdRequest, _, _>(0..=5, handlers::init_producer_id::handle),
         async_deferred::<SaslHandshakeRequest, _, _>(0..=1, handlers::sasl_handshake::handle),
         async_deferred::<SaslAuthenticateRequest, _, _>(0..=2, handlers::sasl_authenticate::handle),

@@ -277,6 +277,16 @@ impl Cluster {
         self.one_topic(name, false).await
     }
 
+    /// Like [`Cluster::topic`], but prefers a broker that is already connected, so that a hung one cannot delay a command's
+    /// first look at the topic.
+    pub async fn topic_from_connected_broker(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
+        let connected = self.state().connections.values().find(|connection| connection.is_open()).cloned();
+        match connected {
+            Some(broker) => only_topic(name, self.refresh_from(&broker, Some(&[name]), false).await?),
+            None => self.topic(name).await,
+        }
+    }
+
     /// Fetches metadata for one topic, allowing the broker to auto-create it. Retries, because a new topic takes time
     /// to reach all brokers.
     pub async fn topic_or_create(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
@@ -290,13 +300,7 @@ impl Cluster {
     }
 
     async fn one_topic(&self, name: &str, create: bool) -> Result<Arc<TopicMetadata>, ClientError> {
-        self.refresh(Some(&[name]), create).await?.pop().unwrap_or_else(|| {
-            Err(ClientError::Kafka {
-                what: format!("topic {name}"),
-                code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                message: None,
-            })
-        })
+        only_topic(name, self.refresh(Some(&[name]), create).await?)
     }
 
     /// Returns the topic's cached metadata, fetching it on a cache miss.
@@ -320,13 +324,22 @@ impl Cluster {
         names: Option<&[&str]>,
         create: bool,
     ) -> Result<Vec<Result<Arc<TopicMetadata>, ClientError>>, ClientError> {
+        self.refresh_from(&*self.any().await?, names, create).await
+    }
+
+    async fn refresh_from(
+        &self,
+        broker: &Connection,
+        names: Option<&[&str]>,
+        create: bool,
+    ) -> Result<Vec<Result<Arc<TopicMetadata>, ClientError>>, ClientError> {
         let topic = |name: &&str| MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
         let request = MetadataRequest {
             topics: names.map(|names| names.iter().map(topic).collect()),
             allow_auto_topic_creation: create,
             ..Default::default()
         };
-        let response = self.any().await?.send(&request).await?;
+        let response = broker.send(&request).await?;
         let topics: Vec<_> = response.topics.into_iter().map(|t| TopicMetadata::from_wire(t).map(Arc::new)).collect();
         let mut state = self.state();
         state.addresses = response.brokers.iter().map(|b| (b.node_id, join_address(&b.host, b.port))).collect();
@@ -362,6 +375,14 @@ impl Cluster {
     fn state(&self) -> MutexGuard<'_, State> {
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn only_topic(
+    name: &str,
+    mut topics: Vec<Result<Arc<TopicMetadata>, ClientError>>,
+) -> Result<Arc<TopicMetadata>, ClientError> {
+    let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+    topics.pop().unwrap_or_else(|| Err(ClientError::Kafka { what: format!("topic {name}"), code, message: None }))
 }
 
 /// Formats `host:port`, with brackets around an IPv6 address.

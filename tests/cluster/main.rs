@@ -37,6 +37,7 @@ mod one_partition;
 mod outage_monitoring;
 mod pauses;
 mod process_roles;
+mod purge;
 mod reassignment_throttle;
 mod replica_repair;
 mod replication_factor;

@@ -92,7 +92,7 @@ fn console_alters_and_purges_a_topic() {
     }
     let purge = |query: &str| api_json(&broker, "DELETE", &format!("topics/t/messages{query}"), "");
     assert_eq!(purge("?partition=1&before=2")["partitions"], json!([{ "partition": 1, "first_offset": 2 }]));
-    for wrong in ["?before=2", "?partition=1&befor=2", "?partition=1&before=-1"] {
+    for wrong in ["?before=2", "?partition=1&befor=2", "?partition=1&before=-1", "?partition=1&partition=0"] {
         assert_eq!(purge(wrong)["error"], "INVALID_REQUEST", "nothing is deleted by mistake: {wrong}");
     }
     let remaining = api(&broker, "GET", "topics/t/messages?from=oldest&format=csv", "");

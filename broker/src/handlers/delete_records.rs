@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protocol::ErrorCode;
-use protocol::messages::DeleteRecordsRequest;
 use protocol::messages::delete_records::*;
+use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use tokio::time::{Instant, timeout_at};
 use tracing::{error, warn};
@@ -23,7 +22,7 @@ const TO_HIGH_WATERMARK: i64 = -1;
 
 /// Advances each partition's log start offset, waits for the other replicas to save it, and returns the lowest start
 /// offset among them.
-pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+pub(crate) async fn handle(context: Context, request: DeleteRecordsByIdRequest) -> DeleteRecordsResponse {
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut advanced = Vec::new();
@@ -32,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
         let permitted = check_topic(&context, &topic.name);
         for requested in topic.partitions {
             let result = match permitted {
-                Ok(()) => delete(&context, &topic.name, &requested).await,
+                Ok(()) => delete(&context, &topic.name, topic.topic_id, &requested).await,
                 Err(code) => Err(code),
             };
             let (low_watermark, error_code) = match result {
@@ -48,16 +47,16 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
         topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
     }
     let unsaved = advanced.iter().map(|(_, partition, _)| Arc::clone(partition));
-    if !advanced.is_empty() && !checkpoint_start_offsets(&context, unsaved.collect()).await {
-        for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            (partition.error_code, partition.low_watermark) = (ErrorCode::KAFKA_STORAGE_ERROR, -1);
-        }
-        return DeleteRecordsResponse { topics, ..Default::default() };
-    }
+    let is_saved = advanced.is_empty() || checkpoint_start_offsets(&context, unsaved.collect()).await;
     for ((topic, index), partition, start) in advanced {
         let result = &mut topics[topic].partitions[index];
         let deleted = partition.await_low_watermark(start, || awaited_followers(&context, &partition));
-        match timeout_at(deadline, deleted).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
+        // Clients retry a storage error, so a partition that was refused above must keep its own error.
+        let outcome = match is_saved {
+            true => timeout_at(deadline, deleted).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)),
+            false => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+        };
+        match outcome {
             Ok(low_watermark) => result.low_watermark = low_watermark.min(partition.log_start_offset()),
             Err(code) => (result.error_code, result.low_watermark) = (code, -1),
         }
@@ -114,9 +113,17 @@ async fn checkpoint_start_offsets(context: &Context, partitions: Vec<Arc<Partiti
 async fn delete(
     context: &Context,
     topic: &str,
+    topic_id: Uuid,
     requested: &DeleteRecordsPartition,
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
     let partition = context.broker.partitions().leader_by_name(topic, requested.partition_index)?;
+    if !topic_id.is_zero() && topic_id != partition.id().topic_id {
+        warn!(
+            topic,
+            "refused to delete records: the topic was created again since the request was made; repeat it if needed"
+        );
+        return Err(ErrorCode::UNKNOWN_TOPIC_ID);
+    }
     if partition.is_internal() {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

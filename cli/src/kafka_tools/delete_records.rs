@@ -47,15 +47,15 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let before = parse_offset_file(&read_text(parsed.required("offset-json-file")?)?)?;
     let cluster = connect(parsed).await?;
     print_text("Executing records delete operation\n")?;
-    let results = delete_records::delete(&cluster, &before).await?;
+    let deletion = delete_records::delete(&cluster, None, before).await;
     print_text("Records delete operation completed:\n")?;
-    for (topic_partition, result) in results {
+    for (topic_partition, result) in deletion.low_watermarks {
         print_text(&match result {
             Ok(low_watermark) => format!("partition: {topic_partition}\tlow_watermark: {low_watermark}\n"),
             Err(error) => format!("partition: {topic_partition}\terror: {}\n", exception(&error)),
         })?;
     }
-    Ok(())
+    deletion.connection_error.map_or(Ok(()), |error| Err(error.into()))
 }
 
 fn parse_offset_file(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {

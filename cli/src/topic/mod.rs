@@ -435,7 +435,8 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
 }
 
 async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
-    let mut partitions = topics::partitions(cluster, &args.name).await?;
+    let topic = cluster.topic_from_connected_broker(&args.name).await?;
+    let mut partitions: Vec<_> = topic.all_partitions().collect();
     if let Some(partition) = args.partition {
         partitions.retain(|topic_partition| topic_partition.partition == partition);
         if partitions.is_empty() {
@@ -447,24 +448,38 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
         .map(|topic_partition| (topic_partition, args.before.unwrap_or(delete_records::ALL)))
         .collect();
     let (mut outcome, mut results) = (Ok(()), Results::new(args.output));
-    for (topic_partition, result) in delete_records::delete(cluster, &before).await? {
+    let deletion = delete_records::delete(cluster, Some(topic), before).await;
+    if let Some(error) = deletion.connection_error {
+        add_failure(&mut outcome, error);
+    }
+    for (topic_partition, result) in deletion.low_watermarks {
         match result {
             Ok(start_offset) => results.add(
                 json!({ "topic": args.name, "partition": topic_partition.partition, "first_offset": start_offset }),
                 &format!("{topic_partition} now starts at offset {start_offset}"),
             )?,
-            // The response has no message.
-            Err(ClientError::Kafka { what, code: code @ ErrorCode::POLICY_VIOLATION, .. }) => {
-                let message = Some(
-                    "the topic has ottla.deletion.protection, or cleanup.policy=compact, or is a read-only mirror"
-                        .into(),
-                );
+            Err(ClientError::Kafka { what, code, message: None }) => {
+                let message = explain_purge_error(code).map(str::to_owned);
                 add_failure(&mut outcome, ClientError::Kafka { what, code, message });
             }
             Err(error) => add_failure(&mut outcome, error),
         }
     }
     results.finish(outcome)
+}
+
+/// A DeleteRecords response has no messages.
+fn explain_purge_error(code: ErrorCode) -> Option<&'static str> {
+    match code {
+        ErrorCode::POLICY_VIOLATION => {
+            Some("the topic has ottla.deletion.protection, or cleanup.policy=compact, or is a read-only mirror")
+        }
+        ErrorCode::UNKNOWN_TOPIC_ID => Some("the topic was deleted and created again; the new topic keeps its records"),
+        ErrorCode::REQUEST_TIMED_OUT => {
+            Some("the records may be deleted, but a replica has not confirmed it; it may be down, or its disk full")
+        }
+        _ => None,
+    }
 }
 
 async fn delete(cluster: &Cluster, args: &TopicDeleteArgs) -> Outcome {

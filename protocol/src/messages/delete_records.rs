@@ -1,8 +1,10 @@
 //! DeleteRecords: deletes a partition's records before an offset (KIP-107). Used by admin clients, and by Kafka
 //! Streams to purge repartition topics.
 
-use crate::ErrorCode;
+use std::ops::RangeInclusive;
+
 use crate::api::*;
+use crate::{ErrorCode, Uuid};
 
 api! {
     /// Drops records before an offset.
@@ -40,4 +42,30 @@ api! {
         low_watermark: i64,
         error_code: ErrorCode,
     }
+}
+
+message! {
+    /// A [`DeleteRecordsRequest`] that can also give each topic's ID, so that it spares a new topic with the same name, however
+    /// late it arrives. The ID is a tagged field of Ottla's own, which Kafka and earlier releases ignore.
+    DeleteRecordsByIdRequest, flexible 2..; {
+        topics: Vec<DeleteRecordsTopicById>,
+        timeout_ms: i32,
+    }
+}
+
+wire_struct! {
+    /// A part of [`DeleteRecordsByIdRequest`].
+    DeleteRecordsTopicById {
+        name: String,
+        partitions: Vec<DeleteRecordsPartition>,
+        /// Zero stands for whichever topic has the name.
+        topic_id: Uuid [since 2, tag 10000],
+    }
+}
+
+impl Request for DeleteRecordsByIdRequest {
+    const KEY: i16 = DeleteRecordsRequest::KEY;
+    const NAME: &'static str = DeleteRecordsRequest::NAME;
+    const VERSIONS: RangeInclusive<i16> = DeleteRecordsRequest::VERSIONS;
+    type Response = DeleteRecordsResponse;
 }

@@ -68,7 +68,7 @@ pub(super) async fn delete(session: &ConsoleSession, id: &str) -> Result<Value, 
 /// `DELETE /api/groups/ID/offsets`: deletes the group's committed offsets for a topic.
 pub(super) async fn delete_offsets(session: &ConsoleSession, id: &str, query: &Query) -> Result<Value, ApiError> {
     query.allow_only(&["topic", "partition"])?;
-    query.reject_empty()?;
+    query.reject_ambiguous()?;
     let name = query.text("topic").ok_or_else(|| ApiError::invalid("the parameter topic is required"))?;
     let partitions = match query.number("partition")? {
         Some(partition) => vec![partition],

@@ -1,5 +1,6 @@
 //! Parses and validates the path, query and body of a console request.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use registry::percent_decoded;
@@ -78,12 +79,18 @@ impl Query {
         }
     }
 
-    /// Rejects empty parameters, for routes where a missing parameter selects everything.
-    pub(super) fn reject_empty(&self) -> Result<(), ApiError> {
-        match self.0.iter().find(|(_, value)| value.is_empty()) {
-            Some((name, _)) => Err(ApiError::invalid(format!("the parameter {name} must not be empty"))),
-            None => Ok(()),
+    /// Rejects empty and repeated parameters, for routes that delete: a missing parameter selects everything there.
+    pub(super) fn reject_ambiguous(&self) -> Result<(), ApiError> {
+        let mut names = BTreeSet::new();
+        for (name, value) in &self.0 {
+            if value.is_empty() {
+                return Err(ApiError::invalid(format!("the parameter {name} must not be empty")));
+            }
+            if !names.insert(name) {
+                return Err(ApiError::invalid(format!("the parameter {name} must not be repeated")));
+            }
         }
+        Ok(())
     }
 
     /// Returns a parameter, or `None` if it is missing or empty.
@@ -142,7 +149,8 @@ mod tests {
             query.allow_only(&["contains", "limit", "empty"]).is_ok()
                 && query.allow_only(&["contains", "limit"]).is_err()
         );
-        assert!(query.reject_empty().is_err() && Query::parse("limit=5").ok().unwrap().reject_empty().is_ok());
+        let is_ambiguous = |text| Query::parse(text).ok().unwrap().reject_ambiguous().is_err();
+        assert_eq!(["a=1&b=", "a=1&a=2", "a=1&b=1"].map(is_ambiguous), [true, true, false]);
         for invalid in ["%", "%4", "%zz", "%+4", "%ff", "topics//messages", "/messages", ""] {
             assert!(segments(invalid).is_err(), "{invalid}");
         }

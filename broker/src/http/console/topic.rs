@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::join_all;
 use protocol::ErrorCode;
 use protocol::messages::create_partitions::CreatePartitionsTopic;
-use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use protocol::messages::delete_records::{
+    DeleteRecordsByIdRequest, DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsTopicById,
+};
 use protocol::messages::delete_topics::DeleteTopicState;
-use protocol::messages::{CreatePartitionsRequest, DeleteRecordsRequest, DeleteTopicsRequest};
+use protocol::messages::{CreatePartitionsRequest, DeleteTopicsRequest};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use state::cluster::is_internal;
+use state::cluster::{Topic, is_internal};
 
 use super::disk_usage::DiskUsage;
 use super::kafka_client::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailable};
 use super::params::Query;
 use super::topics::TIMEOUT_MS;
 use super::{ApiError, settings, storage};
-
-/// In DeleteRecords, -1 means the high watermark.
-const HIGH_WATERMARK: i64 = -1;
 
 /// `GET /api/topics/NAME`
 pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
@@ -72,7 +72,7 @@ pub(super) async fn add_partitions(session: &ConsoleSession, name: &str, body: &
 /// before an offset.
 pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: &Query) -> Result<Value, ApiError> {
     query.allow_only(&["partition", "before"])?;
-    query.reject_empty()?;
+    query.reject_ambiguous()?;
     let topic = session.topic(name)?;
     let (partition, before) = (query.number::<i32>("partition")?, query.number::<i64>("before")?);
     if before.is_some_and(|before| before < 0) || before.is_some() && partition.is_none() {
@@ -81,33 +81,60 @@ pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: 
     if partition.is_some_and(|partition| topic.partition(partition).is_none()) {
         return Err(ApiError::from_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
     }
-    let mut first = BTreeMap::new();
-    for (leader, mut partitions) in by_leader(&topic) {
-        partitions.retain(|index| partition.is_none_or(|wanted| wanted == *index));
-        let to_partition =
-            |partition_index| DeleteRecordsPartition { partition_index, offset: before.unwrap_or(HIGH_WATERMARK) };
-        let partitions: Vec<DeleteRecordsPartition> = partitions.into_iter().map(to_partition).collect();
-        if partitions.is_empty() {
-            continue;
-        }
-        let topics = vec![DeleteRecordsTopic { name: name.to_owned(), partitions }];
-        let response = session.send_to(leader, &DeleteRecordsRequest { topics, timeout_ms: TIMEOUT_MS }).await?;
-        for result in response.topics.into_iter().flat_map(|topic| topic.partitions) {
-            let (index, code) = (result.partition_index, result.error_code);
-            if code != ErrorCode::NONE {
-                return Err(ApiError::from_code(code, Some(format!("partition {index}: {}", code.default_message()))));
+    let is_wanted = |index: &i32| partition.is_none_or(|wanted| wanted == *index);
+    // A forwarded request can still run after it has timed out, so it must not stand for whatever is there by then.
+    let offsets = match partition.zip(before) {
+        Some(only) => [only].into(),
+        None => session.offsets(&topic, LATEST).await?,
+    };
+    let with_offset = |index| Some(DeleteRecordsPartition { partition_index: index, offset: *offsets.get(&index)? });
+    let deletions = by_leader(&topic).into_iter().map(|(leader, indexes)| {
+        let partitions = indexes.into_iter().filter(is_wanted).filter_map(with_offset);
+        delete_on_leader(session, &topic, leader, partitions.collect())
+    });
+    let (mut first, mut failure) = (BTreeMap::new(), None);
+    for response in join_all(deletions).await {
+        let results = response.unwrap_or_else(|error| {
+            failure.get_or_insert(error);
+            Vec::new()
+        });
+        for DeleteRecordsPartitionResult { partition_index: index, low_watermark, error_code: code } in results {
+            if code == ErrorCode::NONE {
+                first.insert(index, low_watermark);
+            } else {
+                let message = format!("partition {index}: {}", code.default_message());
+                failure.get_or_insert(ApiError::from_code(code, Some(message)));
             }
-            first.insert(index, result.low_watermark);
         }
     }
-    let is_skipped = |index: &i32| partition.is_none_or(|wanted| wanted == *index) && !first.contains_key(index);
-    let skipped: Vec<i32> = (0..topic.partition_count()).filter(is_skipped).collect();
-    if !skipped.is_empty() {
-        return Err(unavailable(name, &skipped));
+    let unconfirmed: Vec<i32> =
+        (0..topic.partition_count()).filter(|index| is_wanted(index) && !first.contains_key(index)).collect();
+    if !unconfirmed.is_empty() {
+        let mut error = failure.unwrap_or_else(|| unavailable(name, &unconfirmed));
+        if !first.is_empty() || error.status >= 500 {
+            let (confirmed, total) = (first.len(), first.len() + unconfirmed.len());
+            let outcome = format!("{confirmed} of {total} partitions confirmed the deletion");
+            error.message = format!("{outcome}, and others may have deleted records too; {}", error.message);
+        }
+        return Err(error);
     }
     let partitions: Vec<Value> =
         first.iter().map(|(index, offset)| json!({ "partition": index, "first_offset": offset })).collect();
     Ok(json!({ "name": name, "partitions": partitions }))
+}
+
+async fn delete_on_leader(
+    session: &ConsoleSession,
+    topic: &Topic,
+    leader: i32,
+    partitions: Vec<DeleteRecordsPartition>,
+) -> Result<Vec<DeleteRecordsPartitionResult>, ApiError> {
+    if partitions.is_empty() {
+        return Ok(Vec::new());
+    }
+    let topics = vec![DeleteRecordsTopicById { name: topic.name.to_string(), partitions, topic_id: topic.id }];
+    let response = session.send_to(leader, &DeleteRecordsByIdRequest { topics, timeout_ms: TIMEOUT_MS }).await?;
+    Ok(response.topics.into_iter().flat_map(|topic| topic.partitions).collect())
 }
 
 /// `DELETE /api/topics/NAME`
