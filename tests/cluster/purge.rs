@@ -1,20 +1,23 @@
 //! A purge deletes only the records that the operator asked for, and reports what it deleted, although a leader fails.
 
+use std::fs;
 use std::process::{Child, Command, Stdio};
 
 use client::{StartOffset, TopicPartition, list_offsets};
 use protocol::messages::delete_records::{DeleteRecordsByIdRequest, DeleteRecordsPartition, DeleteRecordsTopicById};
 use protocol::{ErrorCode, Uuid};
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
 use test_support::binary_under_test::ottla_path;
 use test_support::http_client::send;
 
-use crate::cli_commands::{run_ok, run_with_stdin};
+use crate::cli_commands::{run_failing, run_ok, run_with_stdin};
 use crate::direct_requests::eventually;
 use crate::test_cluster::{TestCluster, create_assigned_topic};
 
-/// Keeps a paused broker the leader of its partition.
-const SETTINGS: &[&str] = &["broker.session.timeout.ms=120000"];
+/// A paused broker stays a leader and in the ISR, and leadership moves only on request.
+const SETTINGS: &[&str] =
+    &["broker.session.timeout.ms=120000", "replica.lag.time.max.ms=120000", "auto.leader.rebalance.enable=false"];
 
 /// Creates `orders` with two records in each partition.
 async fn create_orders(nodes: &TestCluster, replicas: &[&[i32]]) {
@@ -83,6 +86,34 @@ async fn purge_that_waited_for_a_leader_spares_a_new_topic_of_the_same_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn purge_deletes_nothing_while_a_new_leader_does_not_know_its_end_offset() {
+    let nodes = TestCluster::start(3, SETTINGS);
+    let (paused, next) = if nodes.controller().await == 3 { (2, 3) } else { (3, 2) };
+    create_orders(&nodes, &[&[1, next, paused]]).await;
+    nodes.until_in_sync(1, "orders").await;
+    let elect = "kafka-leader-election --election-type preferred --topic orders --partition 0";
+    run_ok(&nodes, elect);
+    let plan = nodes.up[&1].data_dir().with_file_name("plan.json");
+    let partition = json!({ "topic": "orders", "partition": 0, "replicas": [next, 1, paused] });
+    fs::write(&plan, json!({ "version": 1, "partitions": [partition] }).to_string()).unwrap();
+    run_ok(&nodes, &format!("kafka-reassign-partitions --execute --reassignment-json-file {}", plan.display()));
+    // The next leader inherits a record that the paused follower keeps it from committing.
+    nodes.up[&paused].pause();
+    assert_eq!(run_with_stdin(&nodes, "produce orders --acks 1", "uncommitted\n").code, Some(0));
+    let segment = nodes.up[&next].data_dir().join("orders-0/00000000000000000000.log");
+    let is_fetched = async || String::from_utf8_lossy(&fs::read(&segment).unwrap()).contains("uncommitted");
+    eventually("the next leader has the record", is_fetched).await;
+    run_ok(&nodes, elect);
+    for id in [1, next] {
+        nodes.until_partitions(id, "orders", |partitions| partitions[0].leader == next).await;
+    }
+
+    run_failing(&nodes, "topic purge orders", "does not know the end offset");
+    nodes.up[&paused].resume();
+    assert_eq!(run_ok(&nodes, "consume orders -n 3 --from-beginning"), "a\nb\nuncommitted\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn console_reports_a_partial_deletion() {
     let (mut nodes, paused) = start_with_paused_leader().await;
     nodes.kill(paused);
@@ -108,7 +139,7 @@ async fn refused_offset_keeps_its_error_if_another_deletion_cannot_be_saved() {
     let nodes = TestCluster::start(1, &[]);
     create_orders(&nodes, &[&[1], &[1]]).await;
     let temporary = nodes.up[&1].data_dir().join("log-start-offset-checkpoint.tmp");
-    eventually("the checkpoint cannot be written", async || std::fs::create_dir(&temporary).is_ok()).await;
+    eventually("the checkpoint cannot be written", async || fs::create_dir(&temporary).is_ok()).await;
     let codes = delete_records(&nodes, Uuid::ZERO, &[2, 3]).await;
     assert_eq!(codes, [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::OFFSET_OUT_OF_RANGE]);
 }

@@ -475,6 +475,9 @@ fn explain_purge_error(code: ErrorCode) -> Option<&'static str> {
             Some("the topic has ottla.deletion.protection, or cleanup.policy=compact, or is a read-only mirror")
         }
         ErrorCode::UNKNOWN_TOPIC_ID => Some("the topic was deleted and created again; the new topic keeps its records"),
+        ErrorCode::OFFSET_NOT_AVAILABLE => {
+            Some("its new leader does not know the end offset yet; try again, or use --before")
+        }
         ErrorCode::REQUEST_TIMED_OUT => {
             Some("the records may be deleted, but a replica has not confirmed it; it may be down, or its disk full")
         }

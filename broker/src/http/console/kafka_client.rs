@@ -195,6 +195,18 @@ impl ConsoleSession {
         self.list_offsets(topics, timestamp, READ_UNCOMMITTED).await
     }
 
+    /// Returns the end offsets of some partitions of one leader, without waiting for any other.
+    pub(super) async fn end_offsets_on(
+        &self,
+        leader: i32,
+        topic: &Topic,
+        partitions: Vec<i32>,
+    ) -> Result<Offsets, ApiError> {
+        let by_broker = [(leader, vec![list_offsets_topic(topic, partitions, LATEST)])];
+        let mut found = self.query_offsets(by_broker.into(), LATEST, READ_UNCOMMITTED).await?;
+        Ok(found.remove(&topic.name).unwrap_or_default())
+    }
+
     async fn list_offsets(
         &self,
         topics: &[&Topic],
@@ -204,15 +216,18 @@ impl ConsoleSession {
         let mut by_broker: BTreeMap<i32, Vec<ListOffsetsTopic>> = BTreeMap::new();
         for topic in topics {
             for (leader, partitions) in by_leader(topic) {
-                let to_partition =
-                    |partition_index: i32| ListOffsetsPartition { partition_index, timestamp, ..Default::default() };
-                let partitions = partitions.into_iter().map(to_partition).collect();
-                by_broker
-                    .entry(leader)
-                    .or_default()
-                    .push(ListOffsetsTopic { name: topic.name.to_string(), partitions });
+                by_broker.entry(leader).or_default().push(list_offsets_topic(topic, partitions, timestamp));
             }
         }
+        self.query_offsets(by_broker, timestamp, isolation_level).await
+    }
+
+    async fn query_offsets(
+        &self,
+        by_broker: BTreeMap<i32, Vec<ListOffsetsTopic>>,
+        timestamp: i64,
+        isolation_level: i8,
+    ) -> Result<BTreeMap<Arc<str>, Offsets>, ApiError> {
         let mut found: BTreeMap<Arc<str>, Offsets> = BTreeMap::new();
         for (leader, topics) in by_broker {
             let request = ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
@@ -281,6 +296,11 @@ impl ConsoleSession {
         let message = "tiered storage did not respond in time; check the cluster's health, then retry";
         Err(ApiError::from_code(ErrorCode::REQUEST_TIMED_OUT, Some(message.to_owned())))
     }
+}
+
+fn list_offsets_topic(topic: &Topic, partitions: Vec<i32>, timestamp: i64) -> ListOffsetsTopic {
+    let to_partition = |partition_index| ListOffsetsPartition { partition_index, timestamp, ..Default::default() };
+    ListOffsetsTopic { name: topic.name.to_string(), partitions: partitions.into_iter().map(to_partition).collect() }
 }
 
 /// Returns the error for an operation that needs these unavailable partitions.

@@ -82,15 +82,9 @@ pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: 
         return Err(ApiError::from_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None));
     }
     let is_wanted = |index: &i32| partition.is_none_or(|wanted| wanted == *index);
-    // A forwarded request can still run after it has timed out, so it must not stand for whatever is there by then.
-    let offsets = match partition.zip(before) {
-        Some(only) => [only].into(),
-        None => session.offsets(&topic, LATEST).await?,
-    };
-    let with_offset = |index| Some(DeleteRecordsPartition { partition_index: index, offset: *offsets.get(&index)? });
-    let deletions = by_leader(&topic).into_iter().map(|(leader, indexes)| {
-        let partitions = indexes.into_iter().filter(is_wanted).filter_map(with_offset);
-        delete_on_leader(session, &topic, leader, partitions.collect())
+    let deletions = by_leader(&topic).into_iter().filter_map(|(leader, mut partitions)| {
+        partitions.retain(is_wanted);
+        (!partitions.is_empty()).then(|| delete_on_leader(session, &topic, leader, partitions, before))
     });
     let (mut first, mut failure) = (BTreeMap::new(), None);
     for response in join_all(deletions).await {
@@ -127,12 +121,31 @@ async fn delete_on_leader(
     session: &ConsoleSession,
     topic: &Topic,
     leader: i32,
-    partitions: Vec<DeleteRecordsPartition>,
+    partitions: Vec<i32>,
+    before: Option<i64>,
 ) -> Result<Vec<DeleteRecordsPartitionResult>, ApiError> {
-    if partitions.is_empty() {
+    // A forwarded request can still run after it has timed out, so it must not stand for whatever is there by then.
+    let offsets = match before {
+        Some(offset) => partitions.into_iter().map(|index| (index, offset)).collect(),
+        None => session.end_offsets_on(leader, topic, partitions).await?,
+    };
+    // During an upgrade, the leader may still ignore the ID in the request.
+    if session.image().topic_by_id(topic.id).is_none() {
+        return Err(ApiError::from_code(
+            ErrorCode::UNKNOWN_TOPIC_ID,
+            Some(format!("topic {} was deleted", topic.name)),
+        ));
+    }
+    if offsets.is_empty() {
         return Ok(Vec::new());
     }
-    let topics = vec![DeleteRecordsTopicById { name: topic.name.to_string(), partitions, topic_id: topic.id }];
+    let partitions =
+        offsets.into_iter().map(|(partition_index, offset)| DeleteRecordsPartition { partition_index, offset });
+    let topics = vec![DeleteRecordsTopicById {
+        name: topic.name.to_string(),
+        partitions: partitions.collect(),
+        topic_id: topic.id,
+    }];
     let response = session.send_to(leader, &DeleteRecordsByIdRequest { topics, timeout_ms: TIMEOUT_MS }).await?;
     Ok(response.topics.into_iter().flat_map(|topic| topic.partitions).collect())
 }
