@@ -1,6 +1,8 @@
 //! A purge deletes only the records that the operator asked for, and reports what it deleted, although a leader fails.
 
 use std::fs;
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpStream};
 use std::process::{Child, Command, Stdio};
 
 use client::{StartOffset, TopicPartition, list_offsets};
@@ -121,6 +123,46 @@ async fn console_reports_a_partial_deletion() {
     assert_eq!(response.status, 503, "{}", response.body);
     assert!(response.body.contains("1 of 2 partitions confirmed the deletion"), "{}", response.body);
     until_partition_1_is_purged(&nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn console_purge_whose_caller_has_given_up_deletes_nothing() {
+    let mut nodes = TestCluster::start(3, SETTINGS);
+    nodes.bootstrap = format!("{}:9092", nodes.host(3));
+    create_orders(&nodes, &[&[3]]).await;
+    let paused = &nodes.up[&if nodes.controller().await == 1 { 2 } else { 1 }];
+    let address = paused.http_address();
+    eventually("the node knows the topic", async || send(&address, "GET", "/api/topics/orders", "").status == 200)
+        .await;
+    paused.pause();
+    let mut caller = TcpStream::connect(&address).unwrap();
+    let headers = format!("Host: {address}\r\nContent-Type: application/json");
+    write!(caller, "DELETE /api/topics/orders/messages HTTP/1.1\r\n{headers}\r\n\r\n").unwrap();
+    // The node cannot tell this from a full close, and the response shows that it has run the request.
+    caller.shutdown(Shutdown::Write).unwrap();
+    paused.resume();
+    let response = io::read_to_string(caller).unwrap();
+    assert!(response.starts_with("HTTP/1.1 400") && response.contains("keep the connection open"), "{response}");
+    assert_eq!(run_ok(&nodes, "consume orders -e"), "a\nb\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn console_refuses_a_deletion_whose_limits_it_would_ignore() {
+    let nodes = TestCluster::start(1, &[]);
+    create_orders(&nodes, &[&[1]]).await;
+    let delete = |path: &str, body| send(&nodes.up[&1].http_address(), "DELETE", &format!("/api/{path}"), body);
+    for (path, body) in [
+        ("topics/orders?partition=0&before=1", ""),
+        ("topics/orders", r#"{"partition": 0}"#),
+        ("topics/orders/messages", r#"{"partition": 0, "before": 1}"#),
+        ("groups/readers?topic=orders", ""),
+        ("groups/readers/offsets?topic=orders", r#"{"partition": 0}"#),
+    ] {
+        let response = delete(path, body);
+        assert!(response.status == 400 && response.body.contains("nothing was deleted"), "{path}: {}", response.body);
+    }
+    assert_eq!(run_ok(&nodes, "consume orders -e"), "a\nb\n");
+    assert_eq!(delete("topics/-?name=orders", "{}").status, 200);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

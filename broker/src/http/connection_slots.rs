@@ -251,6 +251,10 @@ impl Slot {
         !matches!(state.phase, Phase::Queued | Phase::Working | Phase::Responding | Phase::Flushing)
     }
 
+    pub(super) fn has_peer_closed(&self) -> bool {
+        lock(&self.state).peer_closed_at.is_some()
+    }
+
     pub(super) fn on_write(&self, is_blocked: bool) {
         let mut state = lock(&self.state);
         if is_blocked {

@@ -92,7 +92,8 @@ impl Exchange {
             Some(pool) => Some(self.acquire(pool).await?),
             None => None,
         };
-        let response = self.call_within_budget(Request { head: Arc::clone(head), body, client }).await?;
+        let request = Request { head: Arc::clone(head), body, client, slot: Arc::clone(&self.slot) };
+        let response = self.call_within_budget(request).await?;
         if response.is_stream() {
             self.slot.hold_until_written(permit);
         }

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use state::acl::{Operation, Resource};
 
 use super::concurrency_limits::Pool;
+use super::connection_slots::Slot;
 use super::head::RequestHead;
 use super::response::HttpResponse;
 use crate::authz::{AccessControl, Caller, HTTP_API_KEY};
@@ -103,9 +104,17 @@ pub(crate) struct Request {
     /// The complete body. It is charged to the listener's request budget until its last reference is dropped.
     pub(crate) body: Bytes,
     pub(crate) client: HttpClient,
+    pub(super) slot: Arc<Slot>,
 }
 
 impl Request {
+    /// Whether the client has closed its side of the connection, as it does when it stops waiting for the response.
+    pub(super) async fn is_abandoned(&self) -> bool {
+        // The connection reads in the same task.
+        tokio::task::yield_now().await;
+        self.slot.has_peer_closed()
+    }
+
     pub(crate) fn method(&self) -> &str {
         self.head.method()
     }

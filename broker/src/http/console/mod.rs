@@ -207,6 +207,9 @@ async fn route(
     let session = ConsoleSession::new(health, broker, &request.client);
     let ok_json = |value: Value| HttpResponse::json(200, value.to_string());
     let method = if request.method() == "HEAD" { "GET" } else { request.method() };
+    if method == "DELETE" {
+        params::check_deletion(&path, &query, &request.body)?;
+    }
     match (method, &path[..]) {
         ("GET", ["cluster"]) => respond(&session, Box::pin(cluster::describe(&session))).await,
         ("GET", ["me"]) => Ok(ok_json(current_user::describe(&session))),
@@ -231,7 +234,9 @@ async fn route(
         ("POST", ["topics", name, "messages"]) => {
             Ok(ok_json(Box::pin(produce::write(&session, name, &request.body)).await?))
         }
-        ("DELETE", ["topics", name, "messages"]) => Ok(ok_json(topic::delete_records(&session, name, &query).await?)),
+        ("DELETE", ["topics", name, "messages"]) => {
+            Ok(ok_json(topic::delete_records(&session, request, name, &query).await?))
+        }
         ("GET", ["topics", name, "groups"]) => respond(&session, groups::list_for_topic(&session, name)).await,
         ("GET", ["topics", name, "schemas"]) => Ok(ok_json(Box::pin(topic_schemas::latest(&session, name)).await?)),
         ("GET", ["lag"]) => respond(&session, groups::max_lag_by_topic(&session)).await,

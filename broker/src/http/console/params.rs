@@ -29,6 +29,25 @@ pub(super) fn check_body(body: &[u8]) -> Result<(), ApiError> {
     Err(ApiError::new(413, "INVALID_REQUEST", format!("the request body has more than {MAX_BODY_VALUES} JSON values")))
 }
 
+/// Rejects a query or a body that a `DELETE` route would ignore, because the caller may have meant it to limit the deletion.
+pub(super) fn check_deletion(path: &[&str], query: &Query, body: &[u8]) -> Result<(), ApiError> {
+    let (takes_query, takes_body) = match path {
+        ["topics", _, "messages"] | ["groups", _, "offsets"] => (true, false),
+        ["topics" | "groups" | "users", _] => (false, false),
+        ["acls"] => (false, true),
+        _ => return Ok(()),
+    };
+    let is_blank = matches!(body.trim_ascii(), b"" | b"{}" | b"null");
+    let ignored = match query.0.first() {
+        Some((name, _)) if !takes_query => format!("the parameter {name}"),
+        _ if !takes_body && !is_blank => "a body".to_owned(),
+        _ => return Ok(()),
+    };
+    Err(ApiError::invalid(format!(
+        "this route does not accept {ignored}, so nothing was deleted; see docs/http-api.md"
+    )))
+}
+
 /// Parses the path segments and the query. Browsers remove `.` and `..` segments from paths, so a resource with such a
 /// name cannot be addressed directly. A client can instead put `-` in the path and pass the real name in the `name`
 /// query parameter.

@@ -19,6 +19,7 @@ use super::kafka_client::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailab
 use super::params::Query;
 use super::topics::TIMEOUT_MS;
 use super::{ApiError, settings, storage};
+use crate::http::routes::Request;
 
 /// `GET /api/topics/NAME`
 pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
@@ -70,7 +71,12 @@ pub(super) async fn add_partitions(session: &ConsoleSession, name: &str, body: &
 
 /// `DELETE /api/topics/NAME/messages`: deletes all records, all records of one partition, or that partition's records
 /// before an offset.
-pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: &Query) -> Result<Value, ApiError> {
+pub(super) async fn delete_records(
+    session: &ConsoleSession,
+    request: &Request,
+    name: &str,
+    query: &Query,
+) -> Result<Value, ApiError> {
     query.allow_only(&["partition", "before"])?;
     query.reject_ambiguous()?;
     let topic = session.topic(name)?;
@@ -84,7 +90,7 @@ pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: 
     let is_wanted = |index: &i32| partition.is_none_or(|wanted| wanted == *index);
     let deletions = by_leader(&topic).into_iter().filter_map(|(leader, mut partitions)| {
         partitions.retain(is_wanted);
-        (!partitions.is_empty()).then(|| delete_on_leader(session, &topic, leader, partitions, before))
+        (!partitions.is_empty()).then(|| delete_on_leader(session, request, &topic, leader, partitions, before))
     });
     let (mut first, mut failure) = (BTreeMap::new(), None);
     for response in join_all(deletions).await {
@@ -119,6 +125,7 @@ pub(super) async fn delete_records(session: &ConsoleSession, name: &str, query: 
 
 async fn delete_on_leader(
     session: &ConsoleSession,
+    request: &Request,
     topic: &Topic,
     leader: i32,
     partitions: Vec<i32>,
@@ -129,6 +136,12 @@ async fn delete_on_leader(
         Some(offset) => partitions.into_iter().map(|index| (index, offset)).collect(),
         None => session.end_offsets_on(leader, topic, partitions).await?,
     };
+    // Nor may this one, if it has waited while the node was paused. The caller may have produced since it gave up.
+    if before.is_none() && request.is_abandoned().await {
+        return Err(ApiError::invalid(
+            "keep the connection open until the response arrives, or pass partition and before",
+        ));
+    }
     // During an upgrade, the leader may still ignore the ID in the request.
     if session.image().topic_by_id(topic.id).is_none() {
         return Err(ApiError::from_code(
