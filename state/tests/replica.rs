@@ -21,6 +21,7 @@ fn assignment(partition_epoch: i32, isr: &[i32]) -> Assignment {
         partition_epoch,
         replicas: [1, 2, 3].map(|id| Replica { incarnation: incarnation(id), is_active: true }).to_vec(),
         isr: isr.to_vec(),
+        electable: isr.to_vec(),
         min_isr: 2,
         is_recovering: false,
         awaits_confirmation: false,
@@ -65,6 +66,28 @@ fn new_leader_commits_nothing_until_the_whole_isr_has_fetched() {
     assert_eq!(leader.high_watermark(), 10, "the leader has not flushed that far");
     leader.on_log_changed(5, log(12));
     assert_eq!(leader.high_watermark(), 12);
+}
+
+#[test]
+fn empty_log_that_starts_after_the_leaders_starts_again_unless_it_is_electable() {
+    let mut leader = leader(&[1]);
+    let empty = |offset| FollowerFetch { last_epoch: -1, ..fetch(2, offset) };
+    let restart = EpochEnd { epoch: EPOCH, end: 0 };
+    // A follower that has not saved its log start offset reports -1.
+    for (offset, log_start, tiered_end) in [(1, 1, 0), (10, 10, 0), (7, -1, 0), (7, 7, 6)] {
+        assert_eq!(leader.restart_of_empty_log(&empty(offset), log_start, tiered_end), Some(restart), "{offset}");
+    }
+    for (offset, log_start, tiered_end) in [(0, 0, 0), (11, 11, 0), (7, 6, 0), (7, 7, 7)] {
+        assert_eq!(leader.restart_of_empty_log(&empty(offset), log_start, tiered_end), None, "{offset}");
+    }
+    assert_eq!(leader.restart_of_empty_log(&fetch(2, 7), -1, 0), None, "its epoch can be compared");
+    leader.update_assignment(1, Assignment { electable: vec![1, 2], ..assignment(1, &[1]) });
+    assert_eq!(leader.restart_of_empty_log(&empty(7), 7, 0), None);
+
+    let (mut follower, log) = (PartitionFollower::new(EPOCH, 7), LogRange { start: 7, last_epoch: -1, ..log(7) });
+    let mut step = |response| follower.on_response(&empty(7), response, log, |epoch| EpochEnd { epoch, end: 7 });
+    assert_eq!(step(LeaderResponse::OutOfRange { log_start: 0, log_end: 5 }), FollowerStep::Dispute(5));
+    assert_eq!(step(LeaderResponse::Diverging(restart)), FollowerStep::ResetTo(0));
 }
 
 #[test]

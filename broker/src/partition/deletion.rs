@@ -93,14 +93,17 @@ impl Partition {
     pub(super) fn truncate_diverged(&self, offset: i64, follower: &PartitionFollower) -> Result<(), StorageError> {
         let (log, high_watermark) = (self.log(), self.high_watermark());
         let (is_follower, may_be_unclean) = (!self.is_leader(), follower.may_follow_unclean_leader());
-        permit(self, Deletion::Diverged { from: offset, high_watermark, is_follower, may_be_unclean })?;
-        // A follower's high watermark lags, most of all after a crash, so it does not show what was committed.
-        if offset < high_watermark || follower.has_missed_unclean_election(log.last_epoch()) {
+        let end = log.log_end_offset();
+        let is_empty = log.log_start_offset() == end;
+        permit(self, Deletion::Diverged { from: offset, high_watermark, is_follower, may_be_unclean, is_empty })?;
+        if is_empty {
+            info!(partition = %self, offset, end, "empty log starts again at an earlier offset, to match the leader's");
+        } else if offset < high_watermark || follower.has_missed_unclean_election(log.last_epoch()) {
+            // A follower's high watermark lags, most of all after a crash, so it does not show what was committed.
             self.save_committed_tail(offset);
         } else if self.disputed_epoch.load(Ordering::Relaxed) >= 0 {
             self.save_disputed_tail(offset);
         } else {
-            let end = log.log_end_offset();
             info!(partition = %self, offset, end, "log truncated: uncommitted records diverged from the leader's log");
         }
         if offset < high_watermark {

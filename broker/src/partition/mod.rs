@@ -127,6 +127,8 @@ pub(crate) struct Partition {
     logged_reset_offset: AtomicI64,
     /// The last leader epoch in which this process has seen the replica in the ISR.
     in_sync_epoch: AtomicI32,
+    /// The leader epoch of the last unclean election, or -1.
+    unclean_epoch: AtomicI32,
     role: Mutex<Role>,
     locations: LogLocations,
     log_start: replica::log_start::LogStartState,
@@ -178,6 +180,7 @@ impl Partition {
             disputed_epoch: AtomicI32::new(-1),
             logged_reset_offset: AtomicI64::new(-1),
             in_sync_epoch: AtomicI32::new(-1),
+            unclean_epoch: AtomicI32::new(-1),
             role: Mutex::new(Role::Unassigned),
             tombstones: replica::tombstones::TombstoneGuard::new(&log),
             locations: LogLocations::new(log, dir),

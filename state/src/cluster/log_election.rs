@@ -108,16 +108,17 @@ impl PartitionState {
         self.log_election.uncommitted_epoch.map_or(log.end_position(), |epoch| log.end_before_epoch(epoch))
     }
 
+    /// Whether the log's high watermark counts. An unclean election may have discarded committed records, so it does not if
+    /// the log ends before that election, unless the replica is trusted (see `is_trusted`).
+    fn is_current(&self, report: &LogReport) -> bool {
+        self.is_trusted(report.broker_id)
+            || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
+    }
+
     /// Returns the reports whose logs have every record that any replica knows to be committed. If no log qualifies,
     /// returns all the reports.
     fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>, version: MetadataVersion) -> Vec<&'a LogReport> {
-        // An unclean election may have discarded committed records. So ignore the high watermark of a log that ends
-        // before that election, unless the replica is trusted (see `is_trusted`).
-        let is_current = |report: &&&LogReport| {
-            self.is_trusted(report.broker_id)
-                || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
-        };
-        let current_reports = reports.iter().filter(is_current);
+        let current_reports = reports.iter().filter(|report| self.is_current(report));
         let witness = current_reports.clone().map(|report| &report.log).max_by_key(|log| log.committed_position());
         // No checksum covers the epoch of the witness's last committed batch, so a later epoch in common counts too.
         let has_committed = |log: &LogSummary| {
@@ -177,14 +178,20 @@ impl Image {
             let Some(end) = in_sync.map(|best| partition.end_without_uncommitted(&best.log)) else { return true };
             // If retention has emptied the trusted replica's log, that log has no epoch to compare. In that case
             // require the reported log's high watermark to reach the end of the trusted log.
-            let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
+            let is_outdated =
+                self.metadata_version >= MetadataVersion::V4 && end.end > 0 && !partition.is_current(report);
+            let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end && !is_outdated;
             was_in_sync(report) || is_comparable && report.log.contains(end)
         };
         let mut best = reports.iter().filter(extends_in_sync).max_by_key(rank)?;
         if self.has_missed_deletion(partition, best) {
             // It would bring the records back if it restarted before it has repeated the deletion.
-            let can_replace =
-                |other: &&&LogReport| other.log.has_same_end(&best.log) && !self.has_missed_deletion(partition, other);
+            let can_replace = |other: &&&LogReport| {
+                other.log.has_same_end(&best.log)
+                    // An empty log may have deleted other records than those that have its offsets now.
+                    && (other.log.start < other.log.end || partition.is_current(other))
+                    && !self.has_missed_deletion(partition, other)
+            };
             best = reports.iter().filter(extends_in_sync).filter(can_replace).max_by_key(rank).unwrap_or(best);
         }
         Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })

@@ -167,6 +167,11 @@ impl PartitionFollower {
                 self.leader_high_watermark = self.leader_high_watermark.min(log.end).max(high_watermark);
                 FollowerStep::Append { max_epoch: self.leader_epoch }
             }
+            // See `PartitionLeader::restart_of_empty_log`. There are no records to protect.
+            LeaderResponse::Diverging(EpochEnd { end, .. }) if log.start == log.end && end < log.start => {
+                self.limit_high_watermark(end);
+                FollowerStep::ResetTo(end)
+            }
             // If the local log contains the epoch that the leader returned, the two logs match up to the smaller of
             // their end offsets for that epoch. Otherwise everything after the preceding local epoch has diverged, and
             // the next fetch shows whether earlier records have diverged too.

@@ -257,6 +257,22 @@ impl PartitionLeader {
         FetchDecision::Read
     }
 
+    /// Where a follower's empty log must start again, if it starts later than this log and than `tiered_end`. Call before
+    /// [`PartitionLeader::on_fetch`], which would accept it.
+    ///
+    /// Such a log has no epoch to compare. The records that it deleted may have been given up since, as in an unclean election,
+    /// and their offsets used again. It would never fetch the new records, and would delete them everywhere once it leads.
+    pub fn restart_of_empty_log(&self, fetch: &FollowerFetch, log_start: i64, tiered_end: i64) -> Option<EpochEnd> {
+        let (id, epoch) = (fetch.replica.broker_id, self.assignment.leader_epoch);
+        let is_empty = fetch.last_epoch < 0 && !(0..fetch.offset).contains(&log_start);
+        let skips_records = (self.log.start.max(tiered_end) + 1..=self.log.end).contains(&fetch.offset);
+        // These have matched the log since records were last given up.
+        let is_verified = || self.assignment.electable.contains(&id) || self.may_be_in_isr(id);
+        let is_follower = || self.followers.iter().any(|follower| follower.replica.incarnation.broker_id == id);
+        (is_empty && skips_records && fetch.leader_epoch == epoch && is_follower() && !is_verified())
+            .then_some(EpochEnd { epoch, end: self.log.start })
+    }
+
     /// Records the log start offset of an accepted fetch. A follower joins the ISR only once that has reached the leader's,
     /// or its election would bring deleted records back. It is negative while the follower cannot save it.
     pub fn on_follower_log_start(&mut self, broker_id: i32, log_start: i64) {

@@ -14,6 +14,8 @@ pub struct Assignment {
     pub replicas: Vec<Replica>,
     /// The in-sync replicas.
     pub isr: Vec<i32>,
+    /// See [`PartitionState::electable_replicas`].
+    pub electable: Vec<i32>,
     /// `min.insync.replicas`, capped at the replica count. Replicas that a reassignment is adding are not counted.
     pub min_isr: usize,
     /// Whether the leader was elected although it may lack committed records, and has not proposed an ISR change since.
@@ -44,6 +46,7 @@ impl Assignment {
             partition_epoch: partition.partition_epoch,
             replicas: partition.replicas.iter().map(replica).collect(),
             isr: partition.isr.clone(),
+            electable: partition.electable_replicas().collect(),
             min_isr,
             is_recovering: partition.is_recovering,
             awaits_confirmation: partition.log_election.awaits_confirmation() && partition.isr.len() >= min_isr,

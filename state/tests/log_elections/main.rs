@@ -378,6 +378,34 @@ fn replica_that_missed_a_deletion_loses_a_tie() {
     }
 }
 
+/// Broker 3 has won an unclean election with 5 records, and all brokers have restarted since. Returns its leader epoch too.
+fn restarted_after_unclean_election() -> (Cluster, i32) {
+    let mut cluster = Cluster::with_settings(&[1, 2, 3], &[("unclean.leader.election.enable", "true")]);
+    cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
+    cluster.restart(3);
+    cluster.report(3, records(5));
+    assert_eq!(cluster.outcome(), (3, true));
+    let epoch = cluster.partition().leader_epoch;
+    cluster.alter_isr(&[3]);
+    cluster.fence(3);
+    (1..=3).for_each(|id| cluster.restart(id));
+    (cluster, epoch)
+}
+
+#[test]
+fn logs_from_before_an_unclean_election_do_not_win_because_one_side_is_empty() {
+    let (emptied, (_, epoch)) = (LogSummary { start: 20, ..log(&[], 20, 20) }, restarted_after_unclean_election());
+    for (outdated, current) in
+        [(emptied.clone(), log(&[(0, 0), (epoch, 5)], 20, 20)), (log(&[(0, 0)], 30, 30), emptied)]
+    {
+        let (mut cluster, _) = restarted_after_unclean_election();
+        [1, 2].into_iter().for_each(|id| cluster.report(id, outdated.clone()));
+        cluster.report(3, current);
+        assert_eq!(cluster.outcome(), (3, true), "{outdated:?}");
+    }
+}
+
 #[test]
 fn replica_that_has_evicted_less_has_missed_no_deletion() {
     let mut cluster = Cluster::new(&[1, 2, 3], "1");

@@ -27,7 +27,7 @@ pub enum Deletion<'a> {
     /// Compaction has rewritten the segments, or a damaged replica has fetched them again.
     Rewritten { below: i64, high_watermark: i64 },
     /// The leader lacks the records. Only an unclean election, or a cluster too old to record one, gives up committed ones.
-    Diverged { from: i64, high_watermark: i64, is_follower: bool, may_be_unclean: bool },
+    Diverged { from: i64, high_watermark: i64, is_follower: bool, may_be_unclean: bool, is_empty: bool },
     /// The whole log lies before the first offset that its leader or its restore point has.
     Overtaken { source_start: i64, log_end: i64 },
     /// A new leader's log lacks records that are in tiered storage, or has others in their place.
@@ -87,8 +87,8 @@ impl Deletion<'_> {
             Evicted { below, high_watermark, uploaded_below } => below <= high_watermark && below <= uploaded_below,
             Repeated { below, deleted_below } => below <= deleted_below,
             Rewritten { below, high_watermark } => below <= high_watermark,
-            Diverged { from, high_watermark, is_follower, may_be_unclean } => {
-                is_follower && (from >= high_watermark || may_be_unclean)
+            Diverged { from, high_watermark, is_follower, may_be_unclean, is_empty } => {
+                is_follower && (from >= high_watermark || may_be_unclean || is_empty)
             }
             Overtaken { source_start, log_end } => log_end <= source_start,
             BehindTier { log_end, tiered_end, last_epoch, tiered_epoch } => {

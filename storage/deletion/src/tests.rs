@@ -19,10 +19,18 @@ fn files_with_records_need_a_reason_of_their_own() {
 
 #[test]
 fn committed_records_are_truncated_only_after_an_unclean_election() {
-    let diverged =
-        |from, is_follower, may_be_unclean| Diverged { from, high_watermark: 5, is_follower, may_be_unclean };
+    let diverged = |from, is_follower, may_be_unclean| Diverged {
+        from,
+        high_watermark: 5,
+        is_follower,
+        may_be_unclean,
+        is_empty: false,
+    };
     assert!(diverged(5, true, false).is_safe() && diverged(4, true, true).is_safe());
     assert!(!diverged(4, true, false).is_safe() && !diverged(5, false, true).is_safe());
+    assert!(
+        Diverged { from: 0, high_watermark: 5, is_follower: true, may_be_unclean: false, is_empty: true }.is_safe()
+    );
     assert!(Imported { has_changed: false, accepts_loss: false }.is_safe());
     assert!(!Imported { has_changed: true, accepts_loss: false }.is_safe());
     assert!(MetadataConflict { from: 0, committed: None }.is_safe());

@@ -129,10 +129,14 @@ impl Partition {
 
     /// Notes whether this replica, which does not lead in `state`, may have missed a deletion.
     pub(super) fn note_missed_deletions(&self, state: &PartitionState) {
-        let informed: Vec<i32> = state.electable_replicas().collect();
+        let mut informed: Vec<i32> = state.electable_replicas().collect();
         let is_electable = informed.contains(&self.shared.replication_queues.node_id);
         let mut missed = lock(&self.log_start.missed);
         if state.leader == NO_LEADER {
+            if !is_electable && state.unclean_epoch > Some(self.log().last_epoch()) {
+                // They may have deleted other records than those that this log has at the same offsets.
+                informed.clear();
+            }
             let (witnesses_needed, leader_epoch) = (if is_electable { 2 } else { 1 }, state.leader_epoch);
             *missed = Some(MissedDeletions { informed, witnesses_needed, reported: Vec::new(), leader_epoch });
         } else if let Some(missed) = &mut *missed {
@@ -141,7 +145,8 @@ impl Partition {
         }
     }
 
-    /// On the leader, repeats a deletion that it missed and that `follower` has seen. The follower's log must match this one.
+    /// On the leader, repeats a deletion that it missed and that `follower` has seen. The follower's log must match this one,
+    /// or be empty.
     pub(super) fn adopt_log_start(self: &Arc<Self>, follower: i32, log_start: i64) {
         let own_start = self.log().log_start_offset();
         let confirm = |missed: &mut MissedDeletions| {

@@ -58,6 +58,7 @@ impl Partition {
         let (from, to) = (self.leader_epoch(), state.leader_epoch);
         self.log().ensure(from <= to, format_args!("the leader epoch would fall from {from} to {to}"))?;
         self.note_isr(state);
+        self.unclean_epoch.store(state.unclean_epoch.unwrap_or(-1), Ordering::Release);
         if state.isr.contains(&self.shared.replication_queues.node_id) {
             self.in_sync_epoch.store(to, Ordering::Release);
         }
@@ -314,7 +315,11 @@ impl Partition {
         if self.tier().is_some_and(is_moved) && self.is_leader() && fetch.leader_epoch == self.leader_epoch() {
             return FetchDecision::Rejected(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE);
         }
+        let tiered_end = self.tier().map_or(0, |tier| tier.end_offset);
         let leader_decision = self.update_leader_state(|leader_state, now_ms| {
+            if let Some(restart) = leader_state.leader.restart_of_empty_log(fetch, log_start, tiered_end) {
+                return FetchDecision::Diverging(restart);
+            }
             if leader_state.leader.is_repeated_fetch(fetch) {
                 // The follower fetches the same offset again, perhaps because it rejected the batch there as corrupt.
                 // Have the local copy of that batch checked.
@@ -334,7 +339,8 @@ impl Partition {
             }
             decision
         });
-        if leader_decision == Some(FetchDecision::Read) {
+        let restarts_empty_log = fetch.last_epoch < 0 && matches!(leader_decision, Some(FetchDecision::Diverging(_)));
+        if leader_decision == Some(FetchDecision::Read) || restarts_empty_log {
             self.adopt_log_start(fetch.replica.broker_id, log_start);
         }
         let rejection_code = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
@@ -379,7 +385,12 @@ impl Partition {
         !self.is_replicated() || self.high_watermark() >= self.end_of_epoch(self.leader_epoch() - 1).end
     }
 
-    pub(super) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
+    /// The leader epoch of the last unclean election. Offsets from before it may have other records now.
+    pub(crate) fn unclean_epoch(&self) -> Option<i32> {
+        Some(self.unclean_epoch.load(Ordering::Acquire)).filter(|epoch| *epoch >= 0)
+    }
+
+    pub(crate) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
         let known = self.log().end_offset_for_epoch(epoch);
         // A log that has recorded no leader epochs is empty, so fall back to its end offset.
         let (epoch, end) = known.unwrap_or((epoch, self.log_end_offset()));

@@ -73,6 +73,34 @@ async fn deposed_leader_rejoins_if_the_new_log_starts_inside_a_batch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replica_that_was_emptied_before_an_unclean_election_fetches_the_records_that_reuse_its_offsets() {
+    // The new log ends before, at and after the offset at which the old one was emptied.
+    for new_values in [&["x"][..], &["x", "y"], &["x", "y", "z"]] {
+        let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+        let [first, second, third] = [1, 2, 3].map(|id| brokers.nodes[&id].incarnation);
+        brokers.apply(&Command::FenceBroker(second));
+        brokers.apply(&Command::FenceBroker(third));
+        for value in ["a", "b"] {
+            assert_eq!(brokers.append(1, value).await.unwrap().await.unwrap(), Ok(()));
+        }
+        brokers.partition(1).delete_records_durably(2, Trim::Request).unwrap();
+        brokers.apply(&Command::FenceBroker(first));
+        brokers.apply(&Command::UnfenceBroker(second));
+        let partitions = vec![PartitionId { topic_id: brokers.topic_id, partition: 0 }];
+        assert_eq!(brokers.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions }), [Ok(())]);
+        brokers.process_isr_proposals();
+        for value in new_values {
+            assert_eq!(brokers.append(2, value).await.unwrap().await.unwrap(), Ok(()));
+        }
+        brokers.apply(&Command::UnfenceBroker(first));
+        brokers.apply(&Command::UnfenceBroker(third));
+        brokers.replicate_until_converged().await;
+        let expected: Vec<_> = (0..).zip(new_values.iter().map(|value| value.to_string())).collect();
+        (1..=BROKERS).for_each(|id| assert_eq!(brokers.values(id), expected, "broker {id}"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_cannot_save_a_deletion_holds_it_up_or_stays_out_of_the_isr() {
     let mut brokers = start_with_two_records(&[KAFKA_DURABILITY]).await;
     let (leader, full, replica) = (brokers.partition(1), brokers.partition(3), brokers.nodes[&3].incarnation);
@@ -104,6 +132,7 @@ async fn follower_that_cannot_save_a_deletion_holds_it_up_or_stays_out_of_the_is
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deposed_leader_confirms_its_own_deletion_only_once_it_is_saved() {
     let mut brokers = start_with_two_records(&[KAFKA_DURABILITY]).await;
+    assert_eq!(append_and_replicate(&mut brokers, 1, "kept").await, Ok(()));
     let (deposed, replica) = (brokers.partition(1), brokers.nodes[&1].incarnation);
     deposed.delete_records_durably(1, Trim::Request).unwrap();
     assert!(!deposed.has_unsaved_log_start());
@@ -124,6 +153,18 @@ async fn leader_of_a_tiered_topic_repeats_a_missed_deletion_while_no_bucket_was_
     brokers.partition(2).delete_records_durably(1, Trim::Request).unwrap();
     brokers.fetch(2).await;
     assert_eq!(leader.log_start_offset(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_missed_an_unclean_election_repeats_no_deletion_of_other_records() {
+    for (unclean_epoch, log_start) in [(None, 2), (Some(1), 0)] {
+        let brokers = start_with_two_records(&[KAFKA_DURABILITY]).await;
+        let leaderless = PartitionState { leader: NO_LEADER, isr: vec![2], unclean_epoch, ..brokers.state().clone() };
+        brokers.partition(1).note_missed_deletions(&leaderless);
+        brokers.partition(2).delete_records_durably(2, Trim::Request).unwrap();
+        brokers.fetch(2).await;
+        assert_eq!(brokers.partition(1).log_start_offset(), log_start);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
