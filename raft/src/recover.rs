@@ -12,6 +12,7 @@ use storage::dir_set::StoppedNode;
 use storage::salvage::{self, PartitionPlan};
 use storage::{Disk, StorageError, file_io};
 
+use crate::clock::wall_ms;
 use crate::config::{JOINED_FILE, METADATA_DIR};
 use crate::data_dir::{self, DirectoryLock};
 use crate::data_dir_state::NodeState;
@@ -202,7 +203,7 @@ impl SalvagedMetadata {
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
         data_dir::write_identity_locked(disk, data_dir, &self.meta)?;
 
-        self.image.recover(self.meta.node_id, &voters);
+        self.image.recover(self.meta.node_id, &voters, wall_ms());
         let own_member = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);
         let member = Member {
             node_id: self.meta.node_id,

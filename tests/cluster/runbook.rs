@@ -267,6 +267,25 @@ async fn records_that_a_recovered_node_knows_nothing_of_are_kept() {
 }
 
 #[tokio::test]
+async fn records_of_an_abandoned_recovery_do_not_pass_for_those_of_the_next() {
+    let mut cluster = start_healthy(3).await;
+    cluster.kill_all();
+    for (id, lines) in [(1, "abandoned\n"), (2, "100\n")] {
+        recover(cluster.node(id), &["--execute"]);
+        cluster.node(id).start();
+        until_ready(&mut cluster, id).await;
+        produce(cluster.node(id), "first", lines);
+        cluster.node(id).stop();
+    }
+    [1, 3].into_iter().for_each(|id| fs::remove_dir_all(cluster.node(id).data_dir.join(METADATA_DIR)).unwrap());
+    cluster.start_all();
+    cluster.wait_until_healthy().await;
+    assert_eq!(consume(cluster.node(2), "first"), records(0..101));
+    let segment = fs::read(cluster.node(1).data_dir.join("first-0/00000000000000000000.log")).unwrap();
+    assert!(!String::from_utf8_lossy(&segment).contains("abandoned"));
+}
+
+#[tokio::test]
 async fn a_mistaken_recovery_does_not_fence_a_working_majority() {
     let mut cluster = start_healthy(3).await;
     cluster.node(1).stop();

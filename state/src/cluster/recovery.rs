@@ -14,6 +14,10 @@ use super::partition::{NO_LEADER, PartitionState};
 pub(super) const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
 pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000_000;
+/// Two recoveries from the same metadata must not use the same values either, or their logs would pass for equal. Each adds a
+/// step for every 100 ms of the clock, up to this many, so that the later one usually gets further.
+const CLOCK_STEPS: i64 = 1_000_000;
+const PRODUCER_IDS_PER_STEP: i64 = 1_000;
 
 /// The outcome of a recovery for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +78,8 @@ impl PartitionState {
 impl Image {
     /// Fences every broker, and prepares `node_id` to lead the partitions that it can take over according to
     /// [`PartitionState::recovery_outcome`].
-    pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>) {
+    pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>, now_ms: i64) {
+        let steps = (now_ms / 100).rem_euclid(CLOCK_STEPS);
         // Upgrading to the latest metadata version is safe: every other node is fenced, and only nodes of this release
         // or a later one can rejoin.
         self.metadata_version = MetadataVersion::LATEST;
@@ -82,7 +87,7 @@ impl Image {
         Arc::make_mut(&mut self.nodes).remove(&node_id);
         self.pause_mirrors();
         self.next_broker_epoch += BROKER_EPOCH_GAP;
-        self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP);
+        self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP + steps * PRODUCER_IDS_PER_STEP);
         for broker in Arc::make_mut(&mut self.brokers).values_mut().map(Arc::make_mut) {
             (broker.fenced, broker.in_controlled_shutdown) = (true, false);
             // Drop the advertised addresses, which may still point to the original cluster.
@@ -91,7 +96,7 @@ impl Image {
         for topic in self.topics().cloned().collect::<Vec<_>>() {
             let mut topic = Topic::clone(&topic);
             for partition in &mut topic.partitions {
-                partition.leader_epoch = partition.leader_epoch.saturating_add(LEADER_EPOCH_GAP);
+                partition.leader_epoch = partition.leader_epoch.saturating_add(LEADER_EPOCH_GAP + steps as i32);
                 partition.partition_epoch = partition.partition_epoch.saturating_add(LEADER_EPOCH_GAP);
                 match partition.recovery_outcome(node_id, voters) {
                     RecoveryOutcome::InSync | RecoveryOutcome::OutOfSync => partition.make_sole_replica(node_id),
