@@ -50,6 +50,7 @@ mod spreading_damage;
 mod test_cluster;
 mod tier_repair;
 mod torn_writes;
+mod unclean_elections;
 mod unfinished_restore;
 mod upgrade;
 mod workload;

@@ -85,12 +85,15 @@ pub(super) fn reconcile(partition: &Partition, committed: &PartitionBackup) -> P
     let epochs = committed.last_epoch.zip(log.epoch_for_offset(committed.end_offset - 1));
     let has_diverged =
         log.log_end_offset() < committed.end_offset || epochs.is_some_and(|(uploaded, local)| uploaded != local);
+    // A backup without records has no epoch to compare, and the log may have used its deleted offsets again.
+    let skips_records =
+        committed.last_epoch.is_none() && committed.start_offset > local_start && partition.unclean_epoch().is_some();
     // Consumers are about to read the slices, which may have values that compaction has since erased. A replica that
     // copied a compacted log has no cleaned offset, but is smaller.
     let has_erased_values = is_tiered
         && (log.cleaned_offset() > committed.start_offset
             || committed.start_offset == 0 && committed.size_bytes() > log.size_bytes());
-    let starts_again = has_diverged || has_erased_values;
+    let starts_again = has_diverged || skips_records || has_erased_values;
     let mut backup = if starts_again { committed.next_revision(local_start) } else { committed.clone() };
     backup.advance_start(local_start, 0);
     PartitionBackup { is_tiered, ..backup }

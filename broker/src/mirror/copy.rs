@@ -180,7 +180,18 @@ impl PartitionCopy {
                 is_lasting: self.failures >= 6,
             });
         }
-        let copied = &received[..received.partition_point(|batch| batch.base_offset() < end_offset)];
+        let mut copied = &received[..received.partition_point(|batch| batch.base_offset() < end_offset)];
+        if let Some(epoch) = self.epoch_when_emptied().filter(|_| fetched.log_start < end_offset) {
+            if fetch_offset == end_offset {
+                self.position().fetch_offset -= 1;
+                return Ok(false);
+            }
+            // What the source has written since then is not what the copy had.
+            if copied.iter().any(|batch| (epoch + 1..=self.leader.epoch).contains(&batch.partition_leader_epoch())) {
+                return Err(self.diverge(format!("it has other records at offset {}", end_offset - 1)));
+            }
+            copied = &[];
+        }
         let common_start = self.led.partition.log().log_start_offset().max(fetched.log_start);
         if fetch_offset < end_offset && received.is_empty() {
             return Ok(false);
@@ -205,6 +216,12 @@ impl PartitionCopy {
         let known = lock(&self.led.progress).findings.divergence.clone().filter(|_| !is_same);
         known.map_or(Ok(()), |known| Err(self.diverge(known)))?;
         self.keep_vanished_records(mirrors, fetched.log_start).map(|()| true)
+    }
+
+    /// The source's leader epoch when the copy lost its last batch, unless it has one now.
+    fn epoch_when_emptied(&self) -> Option<i32> {
+        let (log, (offset, epoch)) = (self.led.partition.log(), lock(&self.led.progress).findings.emptied?);
+        (log.log_start_offset() == offset && log.log_end_offset() == offset).then_some(epoch)
     }
 
     fn compare(&mut self, mirrors: &Mirrors, batch: &Batch<'_>, offset: i64) -> Result<Evidence, Obstacle> {

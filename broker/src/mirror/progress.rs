@@ -57,7 +57,16 @@ impl Progress {
             divergence: self.findings.divergence.take().or_else(|| recorded.divergence.clone()),
             has_missed_tombstones: self.findings.has_missed_tombstones || recorded.has_missed_tombstones,
             vanished: self.findings.vanished.max(recorded.vanished),
+            emptied: self.findings.emptied.max(recorded.emptied),
         };
+    }
+
+    /// Notes the source's leader epoch if the local log is empty, or is about to follow the source's start to its end.
+    pub(super) fn note_if_emptied(&mut self, partition: &Partition) {
+        let (start, end) = (partition.log().log_start_offset().max(self.source_start), partition.log_end_offset());
+        if start >= end && self.findings.emptied.map_or(0, |(offset, _)| offset) != end {
+            self.findings.emptied = self.source_epoch.map(|epoch| (end, epoch)).or(self.findings.emptied);
+        }
     }
 
     fn note_settings(&mut self, partition: &Partition) {

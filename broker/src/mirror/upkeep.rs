@@ -52,6 +52,7 @@ async fn propose(mirrors: &Mirrors, change: MirrorChange) {
 }
 
 async fn record_findings(mirrors: &Mirrors, led: &LedPartition) {
+    lock(&led.progress).note_if_emptied(&led.partition);
     let findings = lock(&led.progress).findings.clone();
     if findings != led.mirrored.findings.get(&led.partition.key().1).cloned().unwrap_or_default() {
         let (partition, leader_epoch) = (led.partition.id(), led.leader_epoch);

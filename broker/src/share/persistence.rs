@@ -87,8 +87,9 @@ async fn take_over(
     leader: &ShareLeader,
     reset: OffsetReset,
 ) -> Result<StoredState, ErrorCode> {
+    let reused_from = first_reused_offset(registry, leader).await?.unwrap_or(i64::MAX);
     let load = async |start_offset| {
-        let (leader_epoch, log_end_offset) = (leader.leader_epoch, leader.partition.log_end_offset());
+        let (leader_epoch, log_end_offset) = (leader.leader_epoch, leader.partition.log_end_offset().min(reused_from));
         let load = ShareOperation::Load { leader_epoch, start_offset, log_end_offset };
         registry.coordinators.execute(&leader.key, load).await
     };
@@ -108,6 +109,15 @@ async fn take_over(
         Some(start_offset) => load(start_offset).await,
         None => load(local_offset(&leader.partition, reset).await?).await,
     }
+}
+
+/// Where the records begin that were written after the saved state, if an unclean election lies in between. The state may
+/// describe other records at their offsets.
+async fn first_reused_offset(registry: &SharePartitions, leader: &ShareLeader) -> Result<Option<i64>, ErrorCode> {
+    let Some(unclean_epoch) = leader.partition.unclean_epoch() else { return Ok(None) };
+    let saved = registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?;
+    let is_outdated = saved.delivery.is_started() && (0..unclean_epoch).contains(&saved.leader_epoch);
+    Ok(is_outdated.then(|| leader.partition.end_of_epoch(saved.leader_epoch).end))
 }
 
 async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {

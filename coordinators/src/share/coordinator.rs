@@ -40,8 +40,8 @@ pub enum ShareOperation {
         leader_epoch: i32,
         /// The start offset to use if the group has none yet. If it is negative, the load fails instead.
         start_offset: i64,
-        /// The end of the leader's log. State beyond it describes records that were lost, and would hide the records
-        /// that take their offsets.
+        /// The end of the leader's log, without what it has got since an unclean election. State beyond it describes records
+        /// that were lost, and would hide the records that take their offsets.
         log_end_offset: i64,
     },
     /// A leader saves its progress.

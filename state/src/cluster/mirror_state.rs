@@ -63,6 +63,9 @@ pub struct SourceFindings {
     pub has_missed_tombstones: bool,
     /// The copy's end and the source's start, when the source last had none of the records that the copy keeps.
     pub vanished: Option<(i64, i64)>,
+    /// The copy's end and the source's leader epoch, when the copy last had no batch left to compare.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub emptied: Option<(i64, i32)>,
 }
 
 /// The state of a partition when copying ended.

@@ -1,13 +1,15 @@
 //! Reads of the offsets that only tiered storage has.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 
 use protocol::ErrorCode;
+use protocol::records::BatchBuilder;
 use storage::AbortedTransaction;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
-use tracing::error;
+use tracing::{error, warn};
 
 use crate::error::read_error_code;
 use crate::partition::Partition;
@@ -36,13 +38,18 @@ impl Partition {
 
     /// Reads without waiting. If the result is pending, the partition's fetch waiters are woken when it is ready.
     pub(crate) fn poll_tiered(self: &Arc<Self>, read: TieredRead) -> Poll<Result<LogSlice, ErrorCode>> {
+        // In this order, the end of tiered storage covers all that a leader has evicted.
+        let (local_start_offset, is_leader) = (self.log().log_start_offset(), self.is_leader());
         let backup =
             self.tier().filter(|tier| read.offset >= tier.start_offset).ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
+        if is_leader && (backup.end_offset..local_start_offset).contains(&read.offset) {
+            return Poll::Ready(Ok(self.skip_gap(read.offset..local_start_offset)));
+        }
         if read.offset >= backup.end_offset {
             // This replica started at an end of tiered storage that its metadata does not show yet.
             return Poll::Ready(Err(ErrorCode::KAFKA_STORAGE_ERROR));
         }
-        let (partition, local_start_offset) = (Arc::clone(self), self.log().log_start_offset());
+        let partition = Arc::clone(self);
         let on_downloaded = Box::new(move || partition.fetch_waiters.wake_all());
         let request =
             BlockRequest { key: self.key(), name: self.to_string(), backup, local_start_offset, on_downloaded };
@@ -61,6 +68,14 @@ impl Partition {
             records: selected.batches.into(),
             ..LogSlice::default()
         }))
+    }
+
+    /// An empty batch that takes a consumer past `offsets`. This replica deleted them before the partition was tiered, and
+    /// the leader that began the uploads had not. Only the next slice closes that gap, and an idle partition gets none.
+    fn skip_gap(&self, offsets: Range<i64>) -> LogSlice {
+        warn!(partition = %self, from = offsets.start, to = offsets.end, "offsets were deleted before they reached tiered storage");
+        let batch = BatchBuilder::new(offsets.end - 1).last_offset(offsets.end - 1).build().freeze();
+        LogSlice { readable_bytes: batch.len(), records: batch.into(), ..LogSlice::default() }
     }
 
     /// Like [`Partition::poll_tiered`], but waits for up to `remote.fetch.max.wait.ms`.

@@ -1,0 +1,101 @@
+//! An unclean leader uses offsets again that an earlier one had written. What refers to the old records must not hide the new ones.
+
+use test_support::backup::{
+    assert_fails, await_tiered_reads, broker_command, offset_at, run, run_with_input, try_run, wait_until,
+};
+use test_support::broker_process::BrokerProcess;
+use test_support::fake_s3::FakeS3;
+
+use crate::test_cluster::TestCluster;
+
+/// Starts a cluster in which only broker 2 has offsets 0 and 1 of `events`. Node 1 is the controller, and broker 3 is stopped.
+fn start(store: &FakeS3) -> (TestCluster, String) {
+    let nodes = TestCluster::prepared_with(3, |_| broker_command());
+    let voters = format!("controller.quorum.voters=1@{}:9093", nodes.host(1));
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let (controller, broker) = (vec![&*voters, &*bucket], vec![&*voters, &*bucket, "process.roles=broker"]);
+    let mut nodes = nodes.add_nodes(vec![(1, controller), (2, broker.clone()), (3, broker)]);
+    let address = nodes.up[&1].address.clone();
+    run(&address, "kafka-topics --create --topic events --replica-assignment 2:3 --config min.insync.replicas=1");
+    nodes.stop(3);
+    run_with_input(&address, "produce events", "a\nb\n");
+    (nodes, address)
+}
+
+fn start_with_emptied_leader(store: &FakeS3) -> (TestCluster, String) {
+    let (nodes, address) = start(store);
+    run(&address, "topic purge events");
+    run(&address, "backup now");
+    (nodes, address)
+}
+
+fn replace_leader(nodes: &mut TestCluster, address: &str, old: i32, new: i32) {
+    nodes.stop(old);
+    nodes.restart_some(&[new]);
+    wait_until("the lagging replica leads", || {
+        try_run(address, "kafka-leader-election --election-type unclean --topic events --partition 0", "");
+        run(address, "kafka-topics --describe --topic events").contains(&format!("Leader: {new}"))
+    });
+}
+
+#[test]
+fn restore_point_has_the_records_that_reuse_deleted_offsets() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start_with_emptied_leader(&store);
+    replace_leader(&mut nodes, &address, 2, 3);
+    run_with_input(&address, "produce events", "x\ny\nz\n");
+    nodes.restart_all();
+    run(&address, "backup now");
+    run(&address, "backup restore-topic events --as copy");
+    assert_eq!(run(&address, "consume copy --exit-at-end"), "x\ny\nz");
+}
+
+#[test]
+fn consumer_passes_offsets_that_neither_tiered_storage_nor_the_leader_has() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start_with_emptied_leader(&store);
+    replace_leader(&mut nodes, &address, 2, 3);
+    run_with_input(&address, "produce events", "x\n");
+    run(&address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
+    await_tiered_reads(&address, "events");
+    replace_leader(&mut nodes, &address, 3, 2);
+    assert_eq!(run(&address, "consume events --exit-at-end"), "x");
+}
+
+#[test]
+fn share_group_gets_the_records_that_reuse_acknowledged_offsets() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    // All brokers must run for the group's own topics to be created.
+    nodes.restart_all();
+    wait_until("broker 3 is in sync", || run(&address, "kafka-topics --describe --topic events").contains("Isr: 2,3"));
+    run(&address, "group reset workers --share --topic events --to earliest");
+    let consume = |count| run(&address, &format!("consume events --share --group workers -n {count}"));
+    assert_eq!(consume(2), "a\nb");
+    nodes.stop(3);
+    run_with_input(&address, "produce events", "c\n");
+    assert_eq!(consume(1), "c");
+    replace_leader(&mut nodes, &address, 2, 3);
+    run_with_input(&address, "produce events", "x\ny\n");
+    nodes.restart_all();
+    assert_eq!(consume(1), "x");
+}
+
+#[test]
+fn emptied_mirror_stops_if_its_source_has_reused_the_offsets() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    let mut copy = BrokerProcess::start_with_command(broker_command(), &[]);
+    run(&copy.address, &format!("mirror create m --from {address}"));
+    wait_until("the records are copied", || offset_at(&copy.address, "events", "latest") == Some(2));
+    run(&address, "topic purge events");
+    wait_until("the copy is empty", || offset_at(&copy.address, "events", "earliest") == Some(2));
+    run(&copy.address, "mirror pause m");
+    assert!(copy.stop().success());
+    replace_leader(&mut nodes, &address, 2, 3);
+    ["x\ny\n", "z\n"].into_iter().for_each(|lines| drop(run_with_input(&address, "produce events", lines)));
+    let copy = copy.restart();
+    run(&copy.address, "mirror resume m");
+    wait_until("the mirror stops", || run(&copy.address, "mirror describe m").contains("other records at offset 1"));
+    assert_fails(&copy.address, "mirror promote m --idle-time 0s --timeout 0s", "was not promoted");
+}
