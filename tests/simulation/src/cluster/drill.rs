@@ -96,7 +96,7 @@ async fn pick_earlier_points(world: &World, url: &str) -> Vec<(String, Duration)
     automatic.map(|name| (name.to_owned(), Duration::ZERO)).chain(world.pick(&kept)).collect()
 }
 
-async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Duration) -> Rc<Node> {
+pub(super) async fn restore(world: &World, id: u8, url: &str, name: &str, requested_at: Duration) -> Rc<Node> {
     eprintln!("node {id} restores {name}");
     let mut arguments = format!("--set ottla.restore.bucket={url} --set ottla.restore={name}");
     // The restored topics must keep the original's defaults.
@@ -174,7 +174,8 @@ async fn check(world: &World, cluster: &Cluster, requested_at: Duration) -> Resu
     for topic in &world.plan.topics {
         reads.extend(read_topic(world, cluster, topic).await?);
     }
-    let (offset, end_offset) = (commits::fetch(cluster).await?, reads[&commits::partition()].offsets.end);
+    let end_offset = reads.get(&commits::partition()).map_or(0, |read| read.offsets.end);
+    let offset = commits::fetch(cluster).await?;
     let mut ledger = world.ledger();
     ensure(ledger.check_restore(&reads, requested_at, simos::elapsed()));
     let earlier =

@@ -20,7 +20,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn destroy(world: &World) {
     if world.nodes().len() != 1 {
-        world.replace_cluster(NODE_ID);
+        world.replace_cluster(NODE_ID..=NODE_ID, |_| String::new());
         let count = world.number(1..4) as i32;
         insist(world, &format!("topic create {PLAIN} --if-not-exists -p {count}"), DETECTION_TIME).await;
         world.ledger().add_partitions(PLAIN, count);

@@ -201,6 +201,12 @@ impl Ledger {
         self.logs.values_mut().for_each(|log| (log.deleted_below, log.saved_starts) = Default::default());
     }
 
+    /// Notes an unclean election whose winner ends at `end_offset`. Reads show what it has, and later offsets are used again.
+    pub(super) fn give_up_records(&mut self, partition: &TopicPartition, end_offset: i64) {
+        let log = self.log(partition);
+        *log = Log { deletable_below: log.deletable_below.min(end_offset), ..Log::default() };
+    }
+
     /// Checks a read from the cluster, and learns from it.
     pub(super) fn check_read(&mut self, partition: &TopicPartition, read: &Read, now: Duration) -> Checked {
         for (offset, id) in &read.records {

@@ -6,7 +6,8 @@
 //!
 //! A second cluster may mirror the first, with faults of its own, and is promoted after the last round (`mirror.rs`).
 //! Finally, restore points are restored into new clusters (`drill.rs`), and a single node loses its records (`last_copy.rs`).
-//! Some runs then import a directory of Kafka (`import.rs`). `ledger.rs` knows what each read must return.
+//! Some runs then import a directory of Kafka (`import.rs`), or give up records (`unclean_elections.rs`).
+//! `ledger.rs` knows what each read must return.
 
 mod clients;
 mod damage;
@@ -25,6 +26,7 @@ mod outage;
 mod plan;
 mod producer_state;
 mod recovery;
+mod unclean_elections;
 mod upgrade;
 mod world;
 
@@ -110,9 +112,11 @@ async fn scenario(world: &Rc<World>) {
     drill::restore_points(world).await;
     eprintln!("{}", world.ledger().summary());
     last_copy::destroy(world).await;
-    if world.one_in(3) {
-        world.retire_cluster();
-        import::move_from_kafka(world).await;
+    world.retire_cluster();
+    match world.number(0..3) {
+        0 => import::move_from_kafka(world).await,
+        1 => unclean_elections::give_up_records(world).await,
+        _ => {}
     }
 }
 

@@ -18,6 +18,7 @@ const PARTITION_COUNT_MAX: i32 = 5;
 /// A setting whose changes the ledger follows. These values have no effect.
 const TRACKED_SETTING: &str = "max.message.bytes";
 const TRACKED_VALUE_MIN: i64 = 10_000_000;
+pub(super) const PREFERRED_ELECTION: &str = "kafka-leader-election --election-type preferred --all-topic-partitions";
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,9 +157,7 @@ pub(super) async fn act_once(world: &World) -> Option<()> {
         Action::Drain if world.nodes().len() > 3 => {
             run(format!("cluster balance --drain {} --execute --no-wait", world.any_node().id)).await;
         }
-        Action::ElectLeaders => {
-            run("kafka-leader-election --election-type preferred --all-topic-partitions".to_owned()).await;
-        }
+        Action::ElectLeaders => drop(run(PREFERRED_ELECTION.to_owned()).await),
         Action::Join if world.next_node_id() <= NODE_COUNT_MAX => {
             eprintln!("node {} joins", world.next_node_id());
             world.add_member(world.next_node_id(), true);
@@ -205,7 +204,7 @@ pub(super) fn note_restore_point(world: &World, output: &str, requested_at: Dura
     world.restore_points.borrow_mut().push((name.to_owned(), requested_at));
 }
 
-async fn delete_records(world: &World, partition: &TopicPartition) -> Option<()> {
+pub(super) async fn delete_records(world: &World, partition: &TopicPartition) -> Option<()> {
     let undeleted = world.ledger().undeleted_offsets(partition);
     let choices = (undeleted.end - undeleted.start) as u64 + 1;
     // The replicas differ near the end.

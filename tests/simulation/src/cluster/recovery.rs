@@ -64,15 +64,19 @@ pub(super) async fn heal_and_check(world: &World) {
     if !restarts {
         evict_tiered_records(world).await;
     }
-    if world.nodes().iter().filter(|node| node.take_output().contains("unclean=true")).count() > 0 {
-        world.ledger().forget_confirmed_deletions();
-    }
+    note_unclean_elections(world);
     persist(world, "doctor", async || check_doctor(world).await).await;
     persist(world, "reading all data", async || check_data(world).await).await;
     persist(world, "forgetting reported losses", async || check_no_doubt_is_left(world)).await;
     check_setting(world).await;
     mirror::heal_and_check(world).await;
     drill::check_restored_topics(world).await;
+}
+
+pub(super) fn note_unclean_elections(world: &World) {
+    if world.nodes().iter().filter(|node| node.take_output().contains("unclean=true")).count() > 0 {
+        world.ledger().forget_confirmed_deletions();
+    }
 }
 
 async fn evict_tiered_records(world: &World) {
@@ -219,7 +223,7 @@ fn check_no_doubt_is_left(world: &World) -> Result<(), ClientError> {
     })
 }
 
-async fn check_data(world: &World) -> Result<(), ClientError> {
+pub(super) async fn check_replicas(world: &World) -> Result<(), ClientError> {
     let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
     let partitions = world.ledger().all_partitions();
     for partition in partitions {
@@ -237,6 +241,12 @@ async fn check_data(world: &World) -> Result<(), ClientError> {
         }
         producer_state::compare(&cluster, &partition, &metadata.isr).await?;
     }
+    Ok(())
+}
+
+async fn check_data(world: &World) -> Result<(), ClientError> {
+    check_replicas(world).await?;
+    let cluster = Cluster::connect(&world.bootstrap(), "test").await?;
     if let Some(sample) = &world.sample {
         sample.check(&cluster).await?;
     }

@@ -198,11 +198,11 @@ impl World {
         self.nodes().iter().chain(&self.controller()).for_each(|node| node.retire());
     }
 
-    /// Continues the run with a new, empty cluster of one node.
-    pub(super) fn replace_cluster(&self, id: u8) {
+    /// Continues the run with a new, empty cluster. Clients name its first node.
+    pub(super) fn replace_cluster(&self, ids: RangeInclusive<u8>, arguments: impl Fn(u8) -> String) {
         self.retire_cluster();
-        self.nodes.replace(vec![self.start_node(id, || Ok(()), "")]);
-        self.bootstrap_ids.replace(id..=id);
+        self.bootstrap_ids.replace(*ids.start()..=*ids.start());
+        self.nodes.replace(ids.map(|id| self.start_node(id, || Ok(()), &arguments(id))).collect());
         self.ledger.replace(Ledger::new(super::plan::policy));
     }
 

@@ -224,6 +224,12 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         replace: "if is_unknown && is_outside_isr && !MUTATED {",
     },
     SimulatedMutant {
+        name: "empty-log-taken-for-match",
+        file: "state/src/replica/leader.rs",
+        find: "&& !is_verified())",
+        replace: "&& !is_verified() && !MUTATED)",
+    },
+    SimulatedMutant {
         name: "absent-disks-not-awaited",
         file: "state/src/cluster/log_election.rs",
         find: "if awaited.is_empty() {",
