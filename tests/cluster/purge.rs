@@ -134,16 +134,26 @@ async fn console_purge_whose_caller_has_given_up_deletes_nothing() {
     let address = paused.http_address();
     eventually("the node knows the topic", async || send(&address, "GET", "/api/topics/orders", "").status == 200)
         .await;
-    paused.pause();
-    let mut caller = TcpStream::connect(&address).unwrap();
     let headers = format!("Host: {address}\r\nContent-Type: application/json");
-    write!(caller, "DELETE /api/topics/orders/messages HTTP/1.1\r\n{headers}\r\n\r\n").unwrap();
-    // The node cannot tell this from a full close, and the response shows that it has run the request.
-    caller.shutdown(Shutdown::Write).unwrap();
-    paused.resume();
-    let response = io::read_to_string(caller).unwrap();
-    assert!(response.starts_with("HTTP/1.1 400") && response.contains("keep the connection open"), "{response}");
+    let request = format!("DELETE /api/topics/orders/messages HTTP/1.1\r\n{headers}\r\n\r\n");
+    let pipelined = format!("GET /api/me HTTP/1.1\r\n{headers}\r\nConnection: close\r\n\r\n");
+    for rest in ["", "\r\n", &pipelined] {
+        paused.pause();
+        let mut caller = TcpStream::connect(&address).unwrap();
+        caller.write_all(format!("{request}{rest}").as_bytes()).unwrap();
+        // The node cannot tell this from a full close, and the response shows that it has run the request.
+        caller.shutdown(Shutdown::Write).unwrap();
+        paused.resume();
+        let response = io::read_to_string(caller).unwrap();
+        assert!(response.starts_with("HTTP/1.1 400") && response.contains("keep the connection open"), "{response}");
+    }
     assert_eq!(run_ok(&nodes, "consume orders -e"), "a\nb\n");
+
+    let mut caller = TcpStream::connect(&address).unwrap();
+    caller.write_all(format!("{request}{pipelined}").as_bytes()).unwrap();
+    let responses = io::read_to_string(caller).unwrap();
+    assert_eq!(responses.matches("HTTP/1.1 200").count(), 2, "{responses}");
+    assert_eq!(run_ok(&nodes, "consume orders -e"), "");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

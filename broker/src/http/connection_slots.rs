@@ -89,6 +89,8 @@ struct SlotState {
     received_bytes: usize,
     write_blocked_since: Option<Instant>,
     peer_closed_at: Option<Instant>,
+    /// Whether the current request must learn of an EOF that follows further input.
+    wants_read_ahead: bool,
     /// The resources and permits of the current request. Both are released once its response has been written.
     held: Vec<Resource>,
     permits: Vec<Box<dyn Send>>,
@@ -251,8 +253,15 @@ impl Slot {
         !matches!(state.phase, Phase::Queued | Phase::Working | Phase::Responding | Phase::Flushing)
     }
 
-    pub(super) fn has_peer_closed(&self) -> bool {
+    /// Whether the client has closed its side of the connection. Call it in the connection's task.
+    pub(super) async fn has_peer_closed(&self) -> bool {
+        lock(&self.state).wants_read_ahead = true;
+        tokio::task::yield_now().await;
         lock(&self.state).peer_closed_at.is_some()
+    }
+
+    pub(super) fn take_read_ahead_request(&self) -> bool {
+        std::mem::take(&mut lock(&self.state).wants_read_ahead)
     }
 
     pub(super) fn on_write(&self, is_blocked: bool) {
@@ -290,6 +299,7 @@ impl SlotState {
             received_bytes: 0,
             write_blocked_since: None,
             peer_closed_at: None,
+            wants_read_ahead: false,
             held: Vec::new(),
             permits: Vec::new(),
             is_evicted: false,

@@ -110,9 +110,7 @@ pub(crate) struct Request {
 impl Request {
     /// Whether the client has closed its side of the connection, as it does when it stops waiting for the response.
     pub(super) async fn is_abandoned(&self) -> bool {
-        // The connection reads in the same task.
-        tokio::task::yield_now().await;
-        self.slot.has_peer_closed()
+        self.slot.has_peer_closed().await
     }
 
     pub(crate) fn method(&self) -> &str {

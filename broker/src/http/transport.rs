@@ -15,6 +15,7 @@ use super::framing::FramingCheck;
 use crate::mutex::lock;
 
 const READ_BYTES: usize = 8 << 10;
+const READ_AHEAD_BYTES: usize = 64 << 10;
 
 /// A socket, or TLS over one.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -38,6 +39,29 @@ impl Transport {
     pub(super) fn into_stream(self) -> Box<dyn Stream> {
         self.stream
     }
+
+    /// Adds input to `unread`, or sets `is_at_end`.
+    fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let mut bytes = [std::mem::MaybeUninit::uninit(); READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut bytes);
+        // Treat a read error, such as a connection reset, like EOF. The current request is still handled, and the
+        // error then surfaces when its response is written.
+        let result = ready!(Pin::new(&mut self.stream).poll_read(context, &mut buffer));
+        self.is_at_end = result.is_err() || buffer.filled().is_empty();
+        if !self.is_at_end {
+            self.unread = [&self.unread, buffer.filled()].concat().into();
+            self.slot.on_read(buffer.filled().len());
+        }
+        Poll::Ready(())
+    }
+
+    /// Looks for an EOF behind further input, such as a pipelined request. hyper does not read while it has any.
+    fn read_ahead(&mut self, context: &mut Context<'_>) {
+        while !self.is_at_end && self.unread.len() < READ_AHEAD_BYTES && self.poll_receive(context).is_ready() {}
+        if self.is_at_end {
+            self.slot.on_end_of_input();
+        }
+    }
 }
 
 impl hyper::rt::Read for Transport {
@@ -48,18 +72,9 @@ impl hyper::rt::Read for Transport {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.unread.is_empty() && !this.is_at_end {
-            let mut bytes = [std::mem::MaybeUninit::uninit(); READ_BYTES];
-            let mut buffer = ReadBuf::uninit(&mut bytes);
-            // Treat a read error, such as a connection reset, like EOF. The current request is still handled, and the
-            // error then surfaces when its response is written.
-            let result = ready!(Pin::new(&mut this.stream).poll_read(context, &mut buffer));
-            this.is_at_end = result.is_err() || buffer.filled().is_empty();
-            if !this.is_at_end {
-                this.unread = Bytes::copy_from_slice(buffer.filled());
-                this.slot.on_read(this.unread.len());
-            }
+            ready!(this.poll_receive(context));
         }
-        if this.is_at_end {
+        if this.unread.is_empty() {
             // hyper drops the current request on EOF, so hide the EOF while a request is in progress. This cannot hang:
             // `slot` wakes this task when the connection moves on to its next phase.
             return if this.slot.on_end_of_input() { Poll::Ready(Ok(())) } else { Poll::Pending };
@@ -92,6 +107,10 @@ impl hyper::rt::Write for Transport {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // hyper flushes each time that it has polled the request.
+        if self.slot.take_read_ahead_request() {
+            self.read_ahead(context);
+        }
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if flushed.is_pending() {
             self.slot.on_write(true)
