@@ -1,10 +1,12 @@
 //! An unclean leader uses offsets again that an earlier one had written. What refers to the old records must not hide the new ones.
 
+use std::fs;
+
 use test_support::backup::{
     assert_fails, await_tiered_reads, broker_command, offset_at, run, run_with_input, try_run, wait_until,
 };
 use test_support::broker_process::BrokerProcess;
-use test_support::fake_s3::FakeS3;
+use test_support::fake_s3::{FakeS3, Mode};
 
 use crate::test_cluster::TestCluster;
 
@@ -64,21 +66,57 @@ fn consumer_passes_offsets_that_neither_tiered_storage_nor_the_leader_has() {
 
 #[test]
 fn share_group_gets_the_records_that_reuse_acknowledged_offsets() {
+    for is_evicted in [false, true] {
+        let store = FakeS3::start(1);
+        let (mut nodes, address) = start(&store);
+        // All brokers must run for the group's own topics to be created.
+        nodes.restart_all();
+        let describe = || run(&address, "kafka-topics --describe --topic events");
+        wait_until("broker 3 is in sync", || describe().contains("Isr: 2,3"));
+        run(&address, "group reset workers --share --topic events --to earliest");
+        let consume = |count| run(&address, &format!("consume events --share --group workers -n {count}"));
+        assert_eq!(consume(2), "a\nb");
+        nodes.stop(3);
+        run_with_input(&address, "produce events", "c\nd\n");
+        assert_eq!(consume(2), "c\nd");
+        replace_leader(&mut nodes, &address, 2, 3);
+        run_with_input(&address, "produce events", "x\ny\nz\n");
+        if is_evicted {
+            run(&address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
+            wait_until("the records are evicted", || offset_at(&address, "events", "earliest-local") == Some(5));
+        }
+        nodes.restart_all();
+        assert_eq!(consume(1), "x", "evicted: {is_evicted}");
+    }
+}
+
+#[test]
+fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_only_replica() {
     let store = FakeS3::start(1);
-    let (mut nodes, address) = start(&store);
-    // All brokers must run for the group's own topics to be created.
-    nodes.restart_all();
-    wait_until("broker 3 is in sync", || run(&address, "kafka-topics --describe --topic events").contains("Isr: 2,3"));
-    run(&address, "group reset workers --share --topic events --to earliest");
-    let consume = |count| run(&address, &format!("consume events --share --group workers -n {count}"));
-    assert_eq!(consume(2), "a\nb");
-    nodes.stop(3);
-    run_with_input(&address, "produce events", "c\n");
-    assert_eq!(consume(1), "c");
-    replace_leader(&mut nodes, &address, 2, 3);
-    run_with_input(&address, "produce events", "x\ny\n");
-    nodes.restart_all();
-    assert_eq!(consume(1), "x");
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let mut broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
+    run(&broker.address, "topic create events -p 1");
+    run_with_input(&broker.address, "produce events", "a\nb\n");
+    run(&broker.address, "group reset workers --share --topic events --to earliest");
+    let consume = "consume events --share --group workers -n";
+    assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    run(&broker.address, "topic purge events");
+    run(&broker.address, "backup now");
+    assert!(broker.stop().success());
+    // As after the loss of its disk, nothing says where the log ended.
+    fs::remove_dir_all(broker.data_dir().join("events-0")).unwrap();
+    for name in ["recovery-point-offset-checkpoint", "log-start-offset-checkpoint"] {
+        fs::remove_file(broker.data_dir().join(name)).unwrap();
+    }
+    fs::write(broker.data_dir().join("events-0.accept-loss"), "").unwrap();
+    store.set_mode(Mode::Down);
+    let broker = broker.restart();
+    run_with_input(&broker.address, "produce events", "x\ny\nz\n");
+    store.set_mode(Mode::Healthy);
+    run(&broker.address, "backup now");
+    run(&broker.address, "backup restore-topic events --as copy");
+    assert_eq!(run(&broker.address, "consume copy --exit-at-end"), "x\ny\nz");
+    assert_eq!(run(&broker.address, &format!("{consume} 1")), "x");
 }
 
 #[test]

@@ -71,6 +71,7 @@ async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
             let remedy = match error {
                 NOT_ASSIGNED => "the group has no start offset there; its members must join it before they fetch",
                 ErrorCode::POLICY_VIOLATION => "raise ottla.memory.limit, or delete unused share groups",
+                ErrorCode::KAFKA_STORAGE_ERROR => "check the disks, and the bucket if the topic is tiered",
                 _ => "check the leaders and ISR of __share_group_state and __consumer_offsets",
             };
             warn!(group, %partition, %error, "failed to load a share partition; retrying; {remedy}");
@@ -111,13 +112,15 @@ async fn take_over(
     }
 }
 
-/// Where the records begin that were written after the saved state, if an unclean election lies in between. The state may
+/// Where the records begin that were written after the saved state, if records may have been lost in between. The state may
 /// describe other records at their offsets.
 async fn first_reused_offset(registry: &SharePartitions, leader: &ShareLeader) -> Result<Option<i64>, ErrorCode> {
-    let Some(unclean_epoch) = leader.partition.unclean_epoch() else { return Ok(None) };
+    let Some(reuse_epoch) = leader.partition.offset_reuse_epoch().filter(|epoch| *epoch > 0) else { return Ok(None) };
     let saved = registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?;
-    let is_outdated = saved.delivery.is_started() && (0..unclean_epoch).contains(&saved.leader_epoch);
-    Ok(is_outdated.then(|| leader.partition.end_of_epoch(saved.leader_epoch).end))
+    if !saved.delivery.is_started() || !(0..reuse_epoch).contains(&saved.leader_epoch) {
+        return Ok(None);
+    }
+    Box::pin(leader.partition.find_epoch_end(saved.leader_epoch, saved.delivery.end_offset())).await.map(Some)
 }
 
 async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {

@@ -40,7 +40,7 @@ pub enum ShareOperation {
         leader_epoch: i32,
         /// The start offset to use if the group has none yet. If it is negative, the load fails instead.
         start_offset: i64,
-        /// The end of the leader's log, without what it has got since an unclean election. State beyond it describes records
+        /// The end of the leader's log, without what it has got since it lost records. State beyond it describes records
         /// that were lost, and would hide the records that take their offsets.
         log_end_offset: i64,
     },

@@ -69,6 +69,11 @@ impl DeliveryState {
         self.start_offset
     }
 
+    /// The offset after the last one that the state describes.
+    pub fn end_offset(&self) -> i64 {
+        self.ranges.last().map_or(self.start_offset, |range| range.offsets.end)
+    }
+
     /// Whether the group has a start offset in the partition.
     pub fn is_started(&self) -> bool {
         self.start_offset() != NOT_STARTED

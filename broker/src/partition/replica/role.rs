@@ -385,12 +385,14 @@ impl Partition {
         !self.is_replicated() || self.high_watermark() >= self.end_of_epoch(self.leader_epoch() - 1).end
     }
 
-    /// The leader epoch of the last unclean election. Offsets from before it may have other records now.
-    pub(crate) fn unclean_epoch(&self) -> Option<i32> {
-        Some(self.unclean_epoch.load(Ordering::Acquire)).filter(|epoch| *epoch >= 0)
+    /// On the leader, the last epoch that may have reused offsets. That takes an unclean election, except for an only replica,
+    /// whose loss the operator accepts with a file.
+    pub(crate) fn offset_reuse_epoch(&self) -> Option<i32> {
+        let epoch = if self.is_replicated() { self.unclean_epoch.load(Ordering::Acquire) } else { self.leader_epoch() };
+        Some(epoch).filter(|epoch| *epoch >= 0)
     }
 
-    pub(crate) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
+    pub(in crate::partition) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
         let known = self.log().end_offset_for_epoch(epoch);
         // A log that has recorded no leader epochs is empty, so fall back to its end offset.
         let (epoch, end) = known.unwrap_or((epoch, self.log_end_offset()));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Poll, ready};
 
 use protocol::ErrorCode;
-use protocol::records::BatchBuilder;
+use protocol::records::{BatchBuilder, batches};
 use storage::AbortedTransaction;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -90,6 +90,29 @@ impl Partition {
             let deadline = started + self.remote()?.blocks.max_wait();
             timeout_at(deadline, waiter.wait()).await.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
         }
+    }
+
+    /// The first offset that a later leader epoch than `epoch` has written. The local log forgets the epochs of the records that
+    /// it evicts, so tiered storage is searched too, but only below `limit`.
+    pub(crate) async fn find_epoch_end(self: &Arc<Self>, epoch: i32, limit: i64) -> Result<i64, ErrorCode> {
+        let local_end = self.end_of_epoch(epoch).end;
+        let Some(tier) = self.tier().filter(|_| local_end <= self.log().log_start_offset()) else {
+            return Ok(local_end);
+        };
+        let (mut offsets, mut found) = (tier.start_offset..local_end.min(limit), local_end);
+        // Usually the first read shows that the epoch reaches the end.
+        let mut offset = offsets.end - 1;
+        while !offsets.is_empty() {
+            let upper_bound = offsets.end;
+            let read = TieredRead { offset, upper_bound, max_bytes: 1, at_least_one: true, read_committed: false };
+            let slice = self.read_tiered(read).await?;
+            match slice.records.chunks().first().and_then(|chunk| batches(chunk).next()?.ok()) {
+                Some(batch) if batch.partition_leader_epoch() <= epoch => offsets.start = batch.next_offset(),
+                _ => (offsets.end, found) = (offset, offset),
+            }
+            offset = offsets.start.midpoint(offsets.end);
+        }
+        Ok(found)
     }
 
     /// Returns the offset and timestamp of the first record at or after `timestamp`, in either tier. Without `timestamp`,
