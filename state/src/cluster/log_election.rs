@@ -187,10 +187,11 @@ impl Image {
         if self.has_missed_deletion(partition, best) {
             // It would bring the records back if it restarted before it has repeated the deletion.
             let can_replace = |other: &&&LogReport| {
-                other.log.has_same_end(&best.log)
-                    // An empty log may have deleted other records than those that have its offsets now.
-                    && (other.log.start < other.log.end || partition.is_current(other))
-                    && !self.has_missed_deletion(partition, other)
+                // An empty log that missed an unclean election may have deleted other records at the same offsets.
+                let has_same_records = other.log.start < other.log.end
+                    || partition.unclean_epoch.is_none()
+                    || partition.log_election.candidates.contains(&other.broker_id);
+                has_same_records && other.log.has_same_end(&best.log) && !self.has_missed_deletion(partition, other)
             };
             best = reports.iter().filter(extends_in_sync).filter(can_replace).max_by_key(rank).unwrap_or(best);
         }

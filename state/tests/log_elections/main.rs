@@ -407,6 +407,15 @@ fn logs_from_before_an_unclean_election_do_not_win_because_one_side_is_empty() {
 }
 
 #[test]
+fn emptied_replica_that_was_in_sync_since_an_unclean_election_wins_a_tie_after_a_power_loss() {
+    let (mut cluster, _) = restarted_after_unclean_election();
+    cluster.send_finding(3, ReplicaFinding::Loss(Loss::Unflushed));
+    [1, 2].into_iter().for_each(|id| cluster.report(id, log(&[(0, 0)], 5, 5)));
+    cluster.report(3, LogSummary { start: 5, ..log(&[], 5, 5) });
+    assert_eq!(cluster.outcome().0, 3);
+}
+
+#[test]
 fn replica_that_has_evicted_less_has_missed_no_deletion() {
     let mut cluster = Cluster::new(&[1, 2, 3], "1");
     cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
