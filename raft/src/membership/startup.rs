@@ -70,10 +70,9 @@ impl Node {
     ) -> Result<AdmittedNode, RaftError> {
         let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
         let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
-        if summary.committed.is_none() && summary.last_log_id.is_none() {
-            // Clear the recovery id: a node with an empty log may join even if it missed an `ottla cluster recover`.
-            self.me.set_recovery(None);
-        }
+        // A node with an empty log has no recovery id, so that it may join even if it missed an `ottla cluster recover`.
+        let with_log = stored.as_ref().filter(|_| summary.committed.is_some() || summary.last_log_id.is_some());
+        self.me.set_recovery(with_log.map(|stored| stored.directory.state.meta.recovery.clone()));
         let _ = tokio::time::timeout(self.connections.request_timeout, self.connections.voter_list.refresh()).await;
         if is_dynamic(&summary.membership) {
             self.expects_dynamic_membership.store(true, Ordering::Relaxed);

@@ -106,13 +106,18 @@ impl Node {
         let cluster_id = meta.map(|meta| meta.cluster_id.clone()).or_else(|| config.cluster_id.clone());
         let directory_id = meta.map_or_else(random_uuid, |meta| Ok(meta.directory_id))?;
         let member_id = meta.map_or(directory_id, MetaProperties::member_id);
+        // Peers connect before the log has been read. If it was removed, its recovery must not fence them meanwhile.
+        let has_log = |_: &&MetaProperties| match config.disk.list(&config.dir.join(METADATA_DIR)) {
+            Ok(files) => !files.is_empty(),
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        };
         let me = Arc::new(NodeIdentity {
             node_id: config.node_id,
             directory_id,
             instance: random_uuid()?,
             member_identity: watch::Sender::new(MemberIdentity {
                 member_id,
-                recovery: meta.map(|meta| meta.recovery.clone()),
+                recovery: meta.filter(has_log).map(|meta| meta.recovery.clone()),
             }),
             address: Address { host, port },
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
@@ -331,4 +336,36 @@ fn removed_nodes(image: &Image, members: &BTreeMap<RaftId, Member>) -> BTreeMap<
     let is_gone = |id: i32| !image.is_draining(id) && members.values().all(|member| member.node_id != id);
     let removal = |state: NodeState| state.removal.or(state.is_readmitted.then_some(Removal::Unregistered));
     image.node_states().filter(|(id, _)| is_gone(*id)).filter_map(|(id, state)| Some((id, removal(state)?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Uuid;
+
+    use super::*;
+    use crate::config::{NodeRole, PeerAuthn};
+
+    #[test]
+    fn starting_node_announces_its_recovery_only_if_it_has_a_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let meta = MetaProperties::new("cluster".to_owned(), 1, Uuid([1; 16]));
+        let announces_recovery = || {
+            let multi_node = MultiNodeConfig {
+                sockets: Vec::new(),
+                advertised: ("127.0.0.1".to_owned(), 1),
+                voters: Vec::new(),
+                role: NodeRole::default(),
+                secret: None,
+                previous_secret: None,
+                peer_authn: PeerAuthn::None,
+                tls: None,
+            };
+            Node::new(&QuorumConfig::new(dir.path(), 1), multi_node, Some(&meta)).unwrap().me.recovery().is_some()
+        };
+        assert!(!announces_recovery());
+        std::fs::create_dir(dir.path().join(METADATA_DIR)).unwrap();
+        assert!(!announces_recovery());
+        std::fs::write(dir.path().join(METADATA_DIR).join("00000000000000000000.wal"), "").unwrap();
+        assert!(announces_recovery());
+    }
 }
