@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use protocol::messages::MetadataRequest;
+use protocol::records::batches;
 use rustix::process::Signal;
+use test_support::backup;
 use test_support::binary_under_test::{ottla_path, run_to_completion};
 use test_support::supervisor::{Node, Supervisor, request};
 
@@ -283,6 +285,59 @@ async fn records_of_an_abandoned_recovery_do_not_pass_for_those_of_the_next() {
     assert_eq!(consume(cluster.node(2), "first"), records(0..101));
     let segment = fs::read(cluster.node(1).data_dir.join("first-0/00000000000000000000.log")).unwrap();
     assert!(!String::from_utf8_lossy(&segment).contains("abandoned"));
+}
+
+#[tokio::test]
+async fn recovery_whose_clock_is_behind_keeps_the_logs_of_an_earlier_one_usable() {
+    let mut cluster = start_healthy(3).await;
+    let address = cluster.node(3).client_address();
+    backup::run(&address, "kafka-topics --create --topic solo --replica-assignment 3");
+    cluster.wait_until_healthy().await;
+    backup::wait_until("node 1 knows the topic", || {
+        backup::run(&cluster.node(1).client_address(), "topic list").contains("solo")
+    });
+    cluster.kill_all();
+    recover(cluster.node(3), &["--execute"]);
+    // A recovery adds 10 s to the clock for each step in the node's ID.
+    recover(cluster.node(1), &["--execute"]);
+    cluster.node(3).start();
+    until_ready(&mut cluster, 3).await;
+    produce(cluster.node(3), "solo", "0\n");
+    cluster.node(3).stop();
+    [2, 3].into_iter().for_each(|id| fs::remove_dir_all(cluster.node(id).data_dir.join(METADATA_DIR)).unwrap());
+    cluster.start_all();
+    cluster.wait_until_healthy().await;
+    produce(cluster.node(1), "solo", "1\n");
+    let segment = fs::read(cluster.node(3).data_dir.join("solo-0/00000000000000000000.log")).unwrap();
+    let epochs: Vec<_> = batches(&segment).map(|batch| batch.unwrap().partition_leader_epoch()).collect();
+    assert!(matches!(epochs[..], [first, second] if first < second), "{epochs:?}");
+    assert_eq!(consume(cluster.node(1), "solo"), records(0..2));
+}
+
+#[tokio::test]
+async fn partition_that_is_added_again_after_a_recovery_does_not_pass_for_its_predecessor() {
+    let mut cluster = start_healthy(3).await;
+    let older_copy = back_up(&mut cluster, 2);
+    let add_partition = |node: &Node, lines: &str| {
+        let line = "kafka-topics --alter --topic first --partitions 2 --replica-assignment 1:2:3,2:1:3";
+        backup::run(&node.client_address(), line);
+        backup::run_with_input(&node.client_address(), "produce first -p 1", lines);
+    };
+    let segment = |node: &Node| fs::read(node.data_dir.join("first-1/00000000000000000000.log")).unwrap_or_default();
+    add_partition(cluster.node(2), "abandoned\n");
+    backup::wait_until("node 1 has the record", || !segment(cluster.node(1)).is_empty());
+    cluster.kill_all();
+    copy(&older_copy, &cluster.node(2).data_dir);
+    recover(cluster.node(2), &["--execute"]);
+    fs::remove_dir_all(&cluster.node(3).data_dir).unwrap();
+    [2, 3].into_iter().for_each(|id| cluster.node(id).start());
+    until_ready(&mut cluster, 3).await;
+    add_partition(cluster.node(2), "acknowledged\n");
+    fs::remove_dir_all(cluster.node(1).data_dir.join(METADATA_DIR)).unwrap();
+    cluster.node(1).start();
+    cluster.wait_until_healthy().await;
+    assert_eq!(segment(cluster.node(1)), segment(cluster.node(2)));
+    assert!(String::from_utf8_lossy(&segment(cluster.node(1))).contains("acknowledged"));
 }
 
 #[tokio::test]

@@ -56,8 +56,7 @@ async fn find_bad_tails(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Partit
         let mut found = BTreeMap::new();
         for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let Some(partition) = partitions.get_open(topic.id, index) else { continue };
-            // The current epoch has had no leader, and so has no records.
-            let offset = match partition.read_log(|log| log.first_implausible_offset(state.leader_epoch - 1)) {
+            let offset = match partition.read_log(|log| log.first_implausible_offset(state.highest_possible_epoch())) {
                 Ok(Some(offset)) => offset,
                 Ok(None) => continue,
                 Err(_) => {

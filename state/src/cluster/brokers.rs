@@ -113,7 +113,11 @@ impl Image {
                 partition.record_loss(broker_id, Loss::Everything, old_directory_id);
                 partition.log_election.record_directory(broker_id, new.directory_id, new.lost_records);
             }
-            _ if partition.is_sole_replica(broker_id) => partition.move_to_elr(broker_id),
+            _ if partition.is_sole_replica(broker_id) => match partition.log_election.follows_recovery {
+                // The election needs its log's leader epoch.
+                true => partition.demote_to_candidate(broker_id),
+                false => partition.move_to_elr(broker_id),
+            },
             RetainedData::Partial => partition.record_loss(broker_id, Loss::Partial, old_directory_id),
             RetainedData::All => partition.demote_to_candidate(broker_id),
         });

@@ -84,6 +84,7 @@ impl Image {
         if next.leader != NO_LEADER {
             next.last_known_elr.clear();
             next.log_election.record_leader(can_commit);
+            next.finish_recovery();
         }
         let is_dropped = |id: &i32| !next.replicas.contains(id);
         if next.leader != leader_before_election || next.leader != old.leader || old.replicas.iter().any(is_dropped) {

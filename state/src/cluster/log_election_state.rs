@@ -90,6 +90,9 @@ pub struct LogElection {
     /// If set, no record of this leader epoch or of a later epoch has been committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uncommitted_epoch: Option<i32>,
+    /// Whether the partition has waited for its brokers since `ottla cluster recover`. Recorded from metadata version 4.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_recovery: bool,
 }
 
 impl LogElection {

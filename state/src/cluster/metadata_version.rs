@@ -24,7 +24,9 @@ impl MetadataVersion {
     /// share a later epoch with it, a higher epoch alone does not outrank a candidate with a torn write, and neither a
     /// lagging replica nor a replaced data directory takes over by itself when the complete replicas' disks are absent. An
     /// automatic unclean election waits for brokers that start together, and a reassignment drops no replica while none is
-    /// complete. Followers whose disks fill at the same time do not take the ISR below its minimum size.
+    /// complete. Followers whose disks fill at the same time do not take the ISR below its minimum size. A partition that
+    /// is added to a recovered topic starts at the leader epoch of the others, and the first leader after a recovery gets a
+    /// higher one than any reported log has.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

@@ -2,7 +2,10 @@
 //! of a single node.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
+
+use protocol::records::{MIRRORED_EPOCHS, is_mirrored_epoch};
 
 use super::image::{Image, Topic};
 use super::metadata_version::MetadataVersion;
@@ -14,10 +17,8 @@ use super::partition::{NO_LEADER, PartitionState};
 pub(super) const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
 pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000_000;
-/// Two recoveries from the same metadata must not use the same values either, or their logs would pass for equal. Each adds a
-/// step for every 100 ms of the clock, up to this many, so that the later one usually gets further.
-const CLOCK_STEPS: i64 = 1_000_000;
-const PRODUCER_IDS_PER_STEP: i64 = 1_000;
+/// The seconds since 1970 that a leader epoch can represent: 2026 to 2054.
+const EPOCH_CLOCK_S: Range<i64> = 1_767_225_600..2_667_225_600;
 
 /// The outcome of a recovery for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,27 @@ impl PartitionState {
     pub fn lossless_since_epoch(&self) -> i32 {
         let recovered = Some(self.leader_epoch / LEADER_EPOCH_GAP * LEADER_EPOCH_GAP).filter(|epoch| *epoch > 0);
         recovered.max(self.unclean_epoch).unwrap_or(-1)
+    }
+
+    /// The highest leader epoch that an intact log of this leaderless partition can have. The current one has had no leader.
+    /// After a recovery, a log may come from an earlier one whose clock was ahead.
+    pub fn highest_possible_epoch(&self) -> i32 {
+        let by_clock = epoch_at(self.leader_epoch, EPOCH_CLOCK_S.end - 1).max(self.leader_epoch);
+        if self.log_election.follows_recovery {
+            by_clock.saturating_add(2 * LEADER_EPOCH_GAP)
+        } else {
+            self.leader_epoch - 1
+        }
+    }
+
+    /// Moves the leader epoch beyond those of the reported logs, if this is the first election since a recovery.
+    pub(super) fn finish_recovery(&mut self) {
+        if std::mem::take(&mut self.log_election.follows_recovery) {
+            let reported = self.log_election.reports.iter().map(|report| report.log.end_position().epoch).max();
+            if let Some(epoch) = reported.filter(|epoch| *epoch >= self.leader_epoch) {
+                self.leader_epoch = epoch.saturating_add(LEADER_EPOCH_GAP);
+            }
+        }
     }
 
     /// Whether `broker_id` is the only broker that can have committed records: any other replicas are still being added
@@ -79,7 +101,9 @@ impl Image {
     /// Fences every broker, and prepares `node_id` to lead the partitions that it can take over according to
     /// [`PartitionState::recovery_outcome`].
     pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>, now_ms: i64) {
-        let steps = (now_ms / 100).rem_euclid(CLOCK_STEPS);
+        // Two recoveries from the same metadata know nothing of each other, so only the clock can keep their values apart.
+        // The node's ID does that if a script runs them at the same moment.
+        let time_ms = now_ms.saturating_add(i64::from(node_id % 6) * 10_000);
         // Upgrading to the latest metadata version is safe: every other node is fenced, and only nodes of this release
         // or a later one can rejoin.
         self.metadata_version = MetadataVersion::LATEST;
@@ -87,7 +111,8 @@ impl Image {
         Arc::make_mut(&mut self.nodes).remove(&node_id);
         self.pause_mirrors();
         self.next_broker_epoch += BROKER_EPOCH_GAP;
-        self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP + steps * PRODUCER_IDS_PER_STEP);
+        let skipped_ids = PRODUCER_ID_GAP + time_ms.rem_euclid(PRODUCER_ID_GAP / 10) * 10;
+        self.next_producer_id = self.next_producer_id.saturating_add(skipped_ids);
         for broker in Arc::make_mut(&mut self.brokers).values_mut().map(Arc::make_mut) {
             (broker.fenced, broker.in_controlled_shutdown) = (true, false);
             // Drop the advertised addresses, which may still point to the original cluster.
@@ -96,16 +121,43 @@ impl Image {
         for topic in self.topics().cloned().collect::<Vec<_>>() {
             let mut topic = Topic::clone(&topic);
             for partition in &mut topic.partitions {
-                partition.leader_epoch = partition.leader_epoch.saturating_add(LEADER_EPOCH_GAP + steps as i32);
+                partition.leader_epoch = recovered_epoch(partition.leader_epoch, time_ms / 1000);
                 partition.partition_epoch = partition.partition_epoch.saturating_add(LEADER_EPOCH_GAP);
                 match partition.recovery_outcome(node_id, voters) {
                     RecoveryOutcome::InSync | RecoveryOutcome::OutOfSync => partition.make_sole_replica(node_id),
                     RecoveryOutcome::AwaitsOtherBrokers => {
-                        partition.isr.clone().into_iter().for_each(|id| partition.move_to_elr(id))
+                        partition.isr.clone().into_iter().for_each(|id| partition.move_to_elr(id));
+                        partition.log_election.follows_recovery = true;
                     }
                 }
             }
             self.insert_topic(topic);
         }
+    }
+}
+
+/// The leader epoch after a recovery. It follows the clock, because replicas and clients may know the epochs of an earlier
+/// recovery that the metadata does not. Logs with the same epoch would pass for equal.
+fn recovered_epoch(epoch: i32, time_s: i64) -> i32 {
+    // This is ahead if the clock is wrong, or the metadata was itself recovered in the last hours.
+    let by_gap = epoch.saturating_add(LEADER_EPOCH_GAP + time_s.rem_euclid(LEADER_EPOCH_GAP.into()) as i32);
+    epoch_at(epoch, time_s).max(by_gap)
+}
+
+/// The leader epoch that stands for a time, in the same range as `epoch`: ordinary, mirrored or promoted.
+fn epoch_at(epoch: i32, time_s: i64) -> i32 {
+    let elapsed_s = if EPOCH_CLOCK_S.contains(&time_s) { (time_s - EPOCH_CLOCK_S.start) as i32 } else { 0 };
+    match epoch {
+        _ if is_mirrored_epoch(epoch) => MIRRORED_EPOCHS.start + elapsed_s / 10,
+        _ if epoch >= MIRRORED_EPOCHS.end => MIRRORED_EPOCHS.end + elapsed_s,
+        _ => elapsed_s,
+    }
+}
+
+impl Topic {
+    /// The highest leader epoch of the partitions, if a recovery or a restore has advanced it.
+    pub(super) fn recovered_epoch(&self) -> Option<i32> {
+        let highest = self.partitions.iter().map(|partition| partition.leader_epoch).max();
+        highest.filter(|epoch| !is_mirrored_epoch(*epoch) && epoch % MIRRORED_EPOCHS.end >= LEADER_EPOCH_GAP)
     }
 }

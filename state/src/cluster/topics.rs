@@ -8,6 +8,7 @@ use protocol::{ErrorCode, Uuid};
 use super::api_error::ApiError;
 use super::command::{NewPartitions, NewTopic};
 use super::image::{ConfigResource, Image, Topic};
+use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 use super::topic_name::check_topic_name;
 
@@ -156,10 +157,13 @@ impl Image {
         }
         self.check_assignments(&new_partitions.assignments, topic.partitions[0].replication_factor())?;
         *partitions_left = partitions_left.checked_sub(missing).ok_or_else(too_many_partitions)?;
+        // These partitions may have existed before a recovery, and a broker that returns may still have their records.
+        let unclean_epoch = topic.recovered_epoch().filter(|_| self.metadata_version >= MetadataVersion::V4);
+        let leader_epoch = unclean_epoch.unwrap_or(leader_epoch);
+        let added =
+            |replicas: &Vec<i32>| PartitionState { unclean_epoch, ..self.new_partition(replicas, leader_epoch) };
         let mut topic = Topic::clone(topic);
-        topic
-            .partitions
-            .extend(new_partitions.assignments.iter().map(|replicas| self.new_partition(replicas, leader_epoch)));
+        topic.partitions.extend(new_partitions.assignments.iter().map(added));
         self.insert_topic(topic);
         Ok(())
     }

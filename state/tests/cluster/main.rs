@@ -7,6 +7,7 @@ mod configs;
 mod nodes;
 mod placement;
 mod quotas;
+mod recovery;
 mod replay;
 mod topics;
 
