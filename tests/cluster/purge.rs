@@ -130,14 +130,23 @@ async fn console_purge_whose_caller_has_given_up_deletes_nothing() {
     let mut nodes = TestCluster::start(3, SETTINGS);
     nodes.bootstrap = format!("{}:9092", nodes.host(3));
     create_orders(&nodes, &[&[3]]).await;
-    let paused = &nodes.up[&if nodes.controller().await == 1 { 2 } else { 1 }];
+    give_up_on_purges(&nodes, if nodes.controller().await == 1 { 2 } else { 1 }).await;
+
+    // Here the request has no other node to wait for.
+    let node = TestCluster::start(1, &[]);
+    create_orders(&node, &[&[1]]).await;
+    give_up_on_purges(&node, 1).await;
+}
+
+async fn give_up_on_purges(nodes: &TestCluster, paused_id: i32) {
+    let paused = &nodes.up[&paused_id];
     let address = paused.http_address();
     eventually("the node knows the topic", async || send(&address, "GET", "/api/topics/orders", "").status == 200)
         .await;
     let headers = format!("Host: {address}\r\nContent-Type: application/json");
     let request = format!("DELETE /api/topics/orders/messages HTTP/1.1\r\n{headers}\r\n\r\n");
     let pipelined = format!("GET /api/me HTTP/1.1\r\n{headers}\r\nConnection: close\r\n\r\n");
-    for rest in ["", "\r\n", &pipelined] {
+    for rest in ["", "\r\n", &pipelined].repeat(5) {
         paused.pause();
         let mut caller = TcpStream::connect(&address).unwrap();
         caller.write_all(format!("{request}{rest}").as_bytes()).unwrap();
@@ -147,13 +156,13 @@ async fn console_purge_whose_caller_has_given_up_deletes_nothing() {
         let response = io::read_to_string(caller).unwrap();
         assert!(response.starts_with("HTTP/1.1 400") && response.contains("keep the connection open"), "{response}");
     }
-    assert_eq!(run_ok(&nodes, "consume orders -e"), "a\nb\n");
+    assert_eq!(run_ok(nodes, "consume orders -e"), "a\nb\n");
 
     let mut caller = TcpStream::connect(&address).unwrap();
     caller.write_all(format!("{request}{pipelined}").as_bytes()).unwrap();
     let responses = io::read_to_string(caller).unwrap();
     assert_eq!(responses.matches("HTTP/1.1 200").count(), 2, "{responses}");
-    assert_eq!(run_ok(&nodes, "consume orders -e"), "");
+    assert_eq!(run_ok(nodes, "consume orders -e"), "");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

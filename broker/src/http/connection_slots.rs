@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::concurrency_limits::Pool;
@@ -89,8 +89,8 @@ struct SlotState {
     received_bytes: usize,
     write_blocked_since: Option<Instant>,
     peer_closed_at: Option<Instant>,
-    /// Whether the current request must learn of an EOF that follows further input.
-    wants_read_ahead: bool,
+    /// Where the current request awaits the result of a search for the EOF.
+    eof_queries: Vec<oneshot::Sender<bool>>,
     /// The resources and permits of the current request. Both are released once its response has been written.
     held: Vec<Resource>,
     permits: Vec<Box<dyn Send>>,
@@ -253,15 +253,18 @@ impl Slot {
         !matches!(state.phase, Phase::Queued | Phase::Working | Phase::Responding | Phase::Flushing)
     }
 
-    /// Whether the client has closed its side of the connection. Call it in the connection's task.
-    pub(super) async fn has_peer_closed(&self) -> bool {
-        lock(&self.state).wants_read_ahead = true;
-        tokio::task::yield_now().await;
-        lock(&self.state).peer_closed_at.is_some()
+    /// Whether the client has closed its side of the connection, or has sent too much further input to tell.
+    pub(super) async fn may_have_closed(&self) -> bool {
+        // After a short read, tokio reads again only once it has polled for events, which it does before it fires a timer.
+        sleep(Duration::from_millis(10)).await;
+        let (query, result) = oneshot::channel();
+        lock(&self.state).eof_queries.push(query);
+        lock(&self.state).wake();
+        result.await.unwrap_or(true)
     }
 
-    pub(super) fn take_read_ahead_request(&self) -> bool {
-        std::mem::take(&mut lock(&self.state).wants_read_ahead)
+    pub(super) fn take_eof_queries(&self) -> Vec<oneshot::Sender<bool>> {
+        std::mem::take(&mut lock(&self.state).eof_queries)
     }
 
     pub(super) fn on_write(&self, is_blocked: bool) {
@@ -299,7 +302,7 @@ impl SlotState {
             received_bytes: 0,
             write_blocked_since: None,
             peer_closed_at: None,
-            wants_read_ahead: false,
+            eof_queries: Vec::new(),
             held: Vec::new(),
             permits: Vec::new(),
             is_evicted: false,

@@ -110,7 +110,7 @@ pub(crate) struct Request {
 impl Request {
     /// Whether the client has closed its side of the connection, as it does when it stops waiting for the response.
     pub(super) async fn is_abandoned(&self) -> bool {
-        self.slot.has_peer_closed().await
+        self.slot.may_have_closed().await
     }
 
     pub(crate) fn method(&self) -> &str {

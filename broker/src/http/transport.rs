@@ -1,14 +1,16 @@
 //! Connects hyper to a socket or a TLS stream, and reports the traffic to the connection's `Slot` (timeouts) and
 //! `FramingCheck` (request smuggling).
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use hyper::rt::ReadBufCursor;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop::unconstrained;
 
 use super::connection_slots::Slot;
 use super::framing::FramingCheck;
@@ -56,11 +58,14 @@ impl Transport {
     }
 
     /// Looks for an EOF behind further input, such as a pipelined request. hyper does not read while it has any.
-    fn read_ahead(&mut self, context: &mut Context<'_>) {
-        while !self.is_at_end && self.unread.len() < READ_AHEAD_BYTES && self.poll_receive(context).is_ready() {}
-        if self.is_at_end {
-            self.slot.on_end_of_input();
+    fn may_be_at_end(&mut self, context: &mut Context<'_>) -> bool {
+        while !self.is_at_end && self.unread.len() < READ_AHEAD_BYTES {
+            // Otherwise the end of the task's time slice would pass for an open connection.
+            if pin!(unconstrained(poll_fn(|context| self.poll_receive(context)))).poll(context).is_pending() {
+                return false;
+            }
         }
+        true
     }
 }
 
@@ -107,9 +112,9 @@ impl hyper::rt::Write for Transport {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // hyper flushes each time that it has polled the request.
-        if self.slot.take_read_ahead_request() {
-            self.read_ahead(context);
+        // hyper flushes whenever its task runs.
+        for query in self.slot.take_eof_queries() {
+            let _ = query.send(self.may_be_at_end(context));
         }
         let flushed = Pin::new(&mut self.stream).poll_flush(context);
         if flushed.is_pending() {
