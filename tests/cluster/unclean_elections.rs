@@ -120,6 +120,24 @@ fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_on
 }
 
 #[test]
+fn share_group_that_is_past_the_tiered_records_needs_no_bucket_after_a_restart() {
+    let store = FakeS3::start(1);
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
+    run(&broker.address, "topic create events -p 1");
+    run_with_input(&broker.address, "produce events", "a\nb\n");
+    run(&broker.address, "group reset workers --share --topic events --to earliest");
+    let consume = "consume events --share --group workers -n";
+    assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    run(&broker.address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
+    wait_until("the records are evicted", || offset_at(&broker.address, "events", "earliest-local") == Some(2));
+    store.set_mode(Mode::Down);
+    let broker = broker.restart();
+    run_with_input(&broker.address, "produce events", "c\n");
+    assert_eq!(run(&broker.address, &format!("{consume} 1")), "c");
+}
+
+#[test]
 fn emptied_mirror_stops_if_its_source_has_reused_the_offsets() {
     let store = FakeS3::start(1);
     let (mut nodes, address) = start(&store);

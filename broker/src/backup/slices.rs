@@ -86,9 +86,7 @@ pub(super) fn reconcile(partition: &Partition, committed: &PartitionBackup) -> P
     let has_diverged =
         log.log_end_offset() < committed.end_offset || epochs.is_some_and(|(uploaded, local)| uploaded != local);
     // A backup without records has no epoch to compare, and the log may have used its deleted offsets again.
-    let skips_records = committed.last_epoch.is_none()
-        && committed.start_offset > local_start
-        && partition.offset_reuse_epoch().is_some();
+    let skips_records = committed.last_epoch.is_none() && committed.start_offset > local_start;
     // Consumers are about to read the slices, which may have values that compaction has since erased. A replica that
     // copied a compacted log has no cleaned offset, but is smaller.
     let has_erased_values = is_tiered

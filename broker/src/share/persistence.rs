@@ -115,12 +115,20 @@ async fn take_over(
 /// Where the records begin that were written after the saved state, if records may have been lost in between. The state may
 /// describe other records at their offsets.
 async fn first_reused_offset(registry: &SharePartitions, leader: &ShareLeader) -> Result<Option<i64>, ErrorCode> {
-    let Some(reuse_epoch) = leader.partition.offset_reuse_epoch().filter(|epoch| *epoch > 0) else { return Ok(None) };
-    let saved = registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?;
-    if !saved.delivery.is_started() || !(0..reuse_epoch).contains(&saved.leader_epoch) {
+    if leader.leader_epoch == 0 {
         return Ok(None);
     }
-    Box::pin(leader.partition.find_epoch_end(saved.leader_epoch, saved.delivery.end_offset())).await.map(Some)
+    let saved = registry.coordinators.execute(&leader.key, ShareOperation::Describe).await?;
+    if !saved.delivery.is_started() || !(0..leader.leader_epoch).contains(&saved.leader_epoch) {
+        return Ok(None);
+    }
+    let saved_end = saved.delivery.end_offset();
+    let found = Box::pin(leader.partition.find_epoch_end(saved.leader_epoch, saved_end)).await;
+    if leader.partition.unclean_epoch() > Some(saved.leader_epoch) {
+        return found.map(Some);
+    }
+    // An only replica can lose records without an election. That is rare, so the group does not wait for the bucket.
+    Ok(found.ok().filter(|offset| *offset < saved_end))
 }
 
 async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {

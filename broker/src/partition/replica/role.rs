@@ -385,11 +385,9 @@ impl Partition {
         !self.is_replicated() || self.high_watermark() >= self.end_of_epoch(self.leader_epoch() - 1).end
     }
 
-    /// On the leader, the last epoch that may have reused offsets. That takes an unclean election, except for an only replica,
-    /// whose loss the operator accepts with a file.
-    pub(crate) fn offset_reuse_epoch(&self) -> Option<i32> {
-        let epoch = if self.is_replicated() { self.unclean_epoch.load(Ordering::Acquire) } else { self.leader_epoch() };
-        Some(epoch).filter(|epoch| *epoch >= 0)
+    /// The leader epoch of the last unclean election. Offsets from before it may have other records now.
+    pub(crate) fn unclean_epoch(&self) -> Option<i32> {
+        Some(self.unclean_epoch.load(Ordering::Acquire)).filter(|epoch| *epoch >= 0)
     }
 
     pub(in crate::partition) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {

@@ -96,9 +96,9 @@ impl Partition {
     /// it evicts, so tiered storage is searched too, but only below `limit`.
     pub(crate) async fn find_epoch_end(self: &Arc<Self>, epoch: i32, limit: i64) -> Result<i64, ErrorCode> {
         let local_end = self.end_of_epoch(epoch).end;
-        let Some(tier) = self.tier().filter(|_| local_end <= self.log().log_start_offset()) else {
-            return Ok(local_end);
-        };
+        let is_evicted = local_end <= self.log().log_start_offset();
+        let tier = self.tier().filter(|tier| is_evicted && tier.last_epoch.is_none_or(|last| last > epoch));
+        let Some(tier) = tier else { return Ok(local_end) };
         let (mut offsets, mut found) = (tier.start_offset..local_end.min(limit), local_end);
         // Usually the first read shows that the epoch reaches the end.
         let mut offset = offsets.end - 1;
