@@ -297,9 +297,8 @@ async fn recovery_whose_clock_is_behind_keeps_the_logs_of_an_earlier_one_usable(
         backup::run(&cluster.node(1).client_address(), "topic list").contains("solo")
     });
     cluster.kill_all();
-    recover(cluster.node(3), &["--execute"]);
-    // A recovery adds 10 s to the clock for each step in the node's ID.
-    recover(cluster.node(1), &["--execute"]);
+    // Node 1 takes over last, but with the earlier time.
+    [1, 3].into_iter().for_each(|id| drop(recover(cluster.node(id), &["--execute"])));
     cluster.node(3).start();
     until_ready(&mut cluster, 3).await;
     produce(cluster.node(3), "solo", "0\n");

@@ -141,7 +141,9 @@ impl Partition {
         let (log_dir, log) = (&self.dir().log_dir, self.log());
         let reconciled_epoch = log.last_epoch().max(self.in_sync_epoch.load(Ordering::Acquire));
         let is_redundant = |state: &PartitionState| {
-            reconciled_epoch >= state.lossless_since_epoch() && !state.complete_replicas().is_empty()
+            // A higher epoch is from an abandoned recovery.
+            (state.lossless_since_epoch()..=state.leader_epoch).contains(&reconciled_epoch)
+                && !state.complete_replicas().is_empty()
         };
         if state.is_none_or(is_redundant) {
             return log_dir.delete_log(log);

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-/// No other partition gets this far. A promotion raises the epoch to the end of the range.
+/// No other partition gets this far. A promotion raises the epoch beyond the range.
 pub const MIRRORED_EPOCHS: Range<i32> = 1_000_000_000..1_100_000_000;
 
 /// Whether a mirror writes the batches of this leader epoch.

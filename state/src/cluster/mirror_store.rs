@@ -14,6 +14,7 @@ use super::command::NewPartitions;
 use super::image::{Image, Topic};
 use super::mirror_state::{FinishedPartition, Mirror, MirrorChange, MirrorSpec, MirroredTopic, NewMirroredTopic};
 use super::partition::{NO_LEADER, PartitionState};
+use super::recovery::promoted_epoch;
 use super::topic_name::is_internal;
 use super::topic_types::PartitionId;
 use super::topics::{MAX_PARTITIONS_PER_COMMAND, unknown_topic_id};
@@ -229,7 +230,7 @@ impl Image {
             let Some(state) = state else { continue };
             mirrored.ends.entry(*partition).or_insert_with(|| end.clone());
             if end.open_transactions.is_empty() {
-                state.start_epoch(MIRRORED_EPOCHS.end);
+                state.start_epoch(promoted_epoch(state.leader_epoch));
             }
         }
         self.mirrored_topics.insert(topic_id, Arc::new(mirrored));

@@ -17,8 +17,10 @@ use super::partition::{NO_LEADER, PartitionState};
 pub(super) const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
 pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000_000;
-/// The seconds since 1970 that a leader epoch can represent: 2026 to 2054.
-const EPOCH_CLOCK_S: Range<i64> = 1_767_225_600..2_667_225_600;
+/// Two recoveries from the same metadata know nothing of each other, so only the clock keeps their values apart. It adds up to
+/// this many steps of 1 ms to a gap.
+const CLOCK_STEPS: i32 = 1_000_000;
+const PRODUCER_IDS_PER_STEP: i64 = 1_000;
 
 /// The outcome of a recovery for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,13 +44,11 @@ impl PartitionState {
     }
 
     /// The highest leader epoch that an intact log of this leaderless partition can have. The current one has had no leader.
-    /// After a recovery, a log may come from an earlier one whose clock was ahead.
+    /// After a recovery, a log may come from an earlier one that got higher epochs.
     pub fn highest_possible_epoch(&self) -> i32 {
-        let by_clock = epoch_at(self.leader_epoch, EPOCH_CLOCK_S.end - 1).max(self.leader_epoch);
-        if self.log_election.follows_recovery {
-            by_clock.saturating_add(2 * LEADER_EPOCH_GAP)
-        } else {
-            self.leader_epoch - 1
+        match self.log_election.follows_recovery {
+            true => clock_epochs(self.leader_epoch).end.max(self.leader_epoch).saturating_add(10 * CLOCK_STEPS),
+            false => self.leader_epoch - 1,
         }
     }
 
@@ -101,9 +101,6 @@ impl Image {
     /// Fences every broker, and prepares `node_id` to lead the partitions that it can take over according to
     /// [`PartitionState::recovery_outcome`].
     pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>, now_ms: i64) {
-        // Two recoveries from the same metadata know nothing of each other, so only the clock can keep their values apart.
-        // The node's ID does that if a script runs them at the same moment.
-        let time_ms = now_ms.saturating_add(i64::from(node_id % 6) * 10_000);
         // Upgrading to the latest metadata version is safe: every other node is fenced, and only nodes of this release
         // or a later one can rejoin.
         self.metadata_version = MetadataVersion::LATEST;
@@ -111,7 +108,7 @@ impl Image {
         Arc::make_mut(&mut self.nodes).remove(&node_id);
         self.pause_mirrors();
         self.next_broker_epoch += BROKER_EPOCH_GAP;
-        let skipped_ids = PRODUCER_ID_GAP + time_ms.rem_euclid(PRODUCER_ID_GAP / 10) * 10;
+        let skipped_ids = PRODUCER_ID_GAP + now_ms.rem_euclid(CLOCK_STEPS.into()) * PRODUCER_IDS_PER_STEP;
         self.next_producer_id = self.next_producer_id.saturating_add(skipped_ids);
         for broker in Arc::make_mut(&mut self.brokers).values_mut().map(Arc::make_mut) {
             (broker.fenced, broker.in_controlled_shutdown) = (true, false);
@@ -121,13 +118,13 @@ impl Image {
         for topic in self.topics().cloned().collect::<Vec<_>>() {
             let mut topic = Topic::clone(&topic);
             for partition in &mut topic.partitions {
-                partition.leader_epoch = recovered_epoch(partition.leader_epoch, time_ms / 1000);
+                partition.leader_epoch = recovered_epoch(partition.leader_epoch, now_ms);
                 partition.partition_epoch = partition.partition_epoch.saturating_add(LEADER_EPOCH_GAP);
                 match partition.recovery_outcome(node_id, voters) {
                     RecoveryOutcome::InSync | RecoveryOutcome::OutOfSync => partition.make_sole_replica(node_id),
                     RecoveryOutcome::AwaitsOtherBrokers => {
                         partition.isr.clone().into_iter().for_each(|id| partition.move_to_elr(id));
-                        partition.log_election.follows_recovery = true;
+                        partition.log_election.follows_recovery = !is_mirrored_epoch(partition.leader_epoch);
                     }
                 }
             }
@@ -136,22 +133,31 @@ impl Image {
     }
 }
 
-/// The leader epoch after a recovery. It follows the clock, because replicas and clients may know the epochs of an earlier
-/// recovery that the metadata does not. Logs with the same epoch would pass for equal.
-fn recovered_epoch(epoch: i32, time_s: i64) -> i32 {
-    // This is ahead if the clock is wrong, or the metadata was itself recovered in the last hours.
-    let by_gap = epoch.saturating_add(LEADER_EPOCH_GAP + time_s.rem_euclid(LEADER_EPOCH_GAP.into()) as i32);
-    epoch_at(epoch, time_s).max(by_gap)
+/// The leader epoch after a recovery. Logs with the same epoch would pass for equal, so it must differ from that of an earlier
+/// recovery. It is usually higher too, because clients may have seen that one.
+fn recovered_epoch(epoch: i32, now_ms: i64) -> i32 {
+    let by_clock = |epochs: Range<i32>| epochs.start + now_ms.rem_euclid((epochs.end - epochs.start).into()) as i32;
+    let lowest = epoch.saturating_add(LEADER_EPOCH_GAP);
+    Some(by_clock(clock_epochs(epoch)))
+        .filter(|epoch| *epoch >= lowest)
+        .unwrap_or(lowest.saturating_add(by_clock(0..CLOCK_STEPS)))
 }
 
-/// The leader epoch that stands for a time, in the same range as `epoch`: ordinary, mirrored or promoted.
-fn epoch_at(epoch: i32, time_s: i64) -> i32 {
-    let elapsed_s = if EPOCH_CLOCK_S.contains(&time_s) { (time_s - EPOCH_CLOCK_S.start) as i32 } else { 0 };
+/// The leader epochs through which the clock cycles, of the same kind as `epoch`: ordinary, mirrored or promoted. The rest is
+/// left for further recoveries.
+fn clock_epochs(epoch: i32) -> Range<i32> {
     match epoch {
-        _ if is_mirrored_epoch(epoch) => MIRRORED_EPOCHS.start + elapsed_s / 10,
-        _ if epoch >= MIRRORED_EPOCHS.end => MIRRORED_EPOCHS.end + elapsed_s,
-        _ => elapsed_s,
+        _ if epoch < MIRRORED_EPOCHS.start => 0..500_000_000,
+        _ if is_mirrored_epoch(epoch) => MIRRORED_EPOCHS.start..MIRRORED_EPOCHS.start + 10_000_000,
+        _ => MIRRORED_EPOCHS.end..MIRRORED_EPOCHS.end + 500_000_000,
     }
+}
+
+/// The leader epoch with which a mirrored partition becomes writable. After a recovery, it keeps that one's jump, because
+/// a broker may return with the records of a promotion that the metadata has lost.
+pub(super) fn promoted_epoch(mirrored_epoch: i32) -> i32 {
+    let advance = mirrored_epoch - MIRRORED_EPOCHS.start;
+    MIRRORED_EPOCHS.end + if advance < LEADER_EPOCH_GAP { 0 } else { advance }
 }
 
 impl Topic {
@@ -159,5 +165,21 @@ impl Topic {
     pub(super) fn recovered_epoch(&self) -> Option<i32> {
         let highest = self.partitions.iter().map(|partition| partition.leader_epoch).max();
         highest.filter(|epoch| !is_mirrored_epoch(*epoch) && epoch % MIRRORED_EPOCHS.end >= LEADER_EPOCH_GAP)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recovered_mirror_stays_read_only_and_is_promoted_beyond_a_lost_promotion() {
+        let mirrored = MIRRORED_EPOCHS.start + 7;
+        assert_eq!(promoted_epoch(mirrored), MIRRORED_EPOCHS.end);
+        for now_ms in [0, 9_999_999, 1_800_123_456_789] {
+            let recovered = recovered_epoch(mirrored, now_ms);
+            assert!(is_mirrored_epoch(recovered), "{recovered}");
+            assert!(promoted_epoch(recovered) >= MIRRORED_EPOCHS.end + LEADER_EPOCH_GAP, "{recovered}");
+        }
     }
 }
