@@ -3,7 +3,7 @@
 #
 #   docker build -f docker/Dockerfile -t ottla .
 
-FROM docker.io/library/rust:1.95-bookworm AS build
+FROM docker.io/library/rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools
 WORKDIR /src
 COPY . .

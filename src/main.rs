@@ -24,7 +24,8 @@ fn main() -> ExitCode {
                 false => broker::healthcheck(address.as_deref(), &input),
             };
             if is_json {
-                cli::print_lines(&[&format!("{{\"healthy\": {}}}", code == ExitCode::SUCCESS)]);
+                // The exit code reports the broker's health, even if the line cannot be written.
+                let _ = cli::print_lines(&[&format!("{{\"healthy\": {}}}", code == ExitCode::SUCCESS)]);
             }
             code
         }

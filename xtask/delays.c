@@ -14,13 +14,13 @@
 // A thread is delayed at one in this many opportunities, and for at most a quarter of its time.
 enum { ODDS = 12, REST_FACTOR = 3 };
 
-static int is_delayed;
-static __thread unsigned seed;
-static __thread int64_t next_delay_us;
+static bool is_delayed;
+static thread_local unsigned seed;
+static thread_local int64_t next_delay_us;
 
-// Compilers and third-party clients run at full speed.
-__attribute__((constructor)) static void select_process(void) {
-    is_delayed = !strcmp(program_invocation_short_name, "ottla") || strstr(program_invocation_name, "/deps/");
+// Compilers and third-party clients run at full speed. Cargo puts each test's executable in a directory named `out`.
+[[gnu::constructor]] static void select_process(void) {
+    is_delayed = !strcmp(program_invocation_short_name, "ottla") || strstr(program_invocation_name, "/out/");
 }
 
 static void delay(void) {

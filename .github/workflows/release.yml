@@ -24,7 +24,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The image takes bash, busybox and the CA certificates from Debian's packages.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     permissions:
       contents: write
       packages: write

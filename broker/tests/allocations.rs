@@ -227,7 +227,7 @@ impl Client {
             .iter()
             .for_each(|request| assert_eq!(self.round_trip(request), size, "all responses have the same size"));
         let mut counts = [0.0; ROUNDS];
-        for (count, round) in counts.iter_mut().zip(measured.chunks_exact(REQUESTS)) {
+        for (count, round) in counts.iter_mut().zip(measured.as_chunks::<REQUESTS>().0) {
             let before = ALLOCATOR.allocations();
             for request in round {
                 assert_eq!(self.round_trip(request), size, "all responses have the same size");

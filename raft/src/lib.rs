@@ -13,6 +13,8 @@
 //!
 //! No openraft type is exposed, and the crate does not depend on the broker. Start at `quorum.rs`.
 
+#![expect(clippy::result_large_err, reason = "openraft's traits prescribe the error types")]
+
 mod address_claims;
 mod broker_epoch_marker;
 mod clock;

@@ -70,7 +70,7 @@ impl SpillFile {
         // them, so they never fill the disk that the logs need.
         let limit_bytes = volume.f_bavail.saturating_mul(volume.f_frsize).min(SPILL_MAX_BYTES);
         let add = |reserved: u64| Some(reserved + more_bytes).filter(|total| *total <= limit_bytes);
-        if RESERVED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if RESERVED_BYTES.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             let message = "spill files would take more than 2 GiB or half of the free disk space";
             return Err(io::Error::new(io::ErrorKind::StorageFull, message));
         }

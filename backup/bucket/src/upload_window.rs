@@ -29,7 +29,7 @@ impl UploadWindow {
         let result = upload.await;
         let resize = |change: isize| {
             let resized = |size: usize| size.checked_add_signed(change).filter(|size| (1..=UPLOADS_MAX).contains(size));
-            self.size.fetch_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok()
+            self.size.try_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok()
         };
         if started.elapsed() > self.target && resize(-1) {
             permit.forget();

@@ -33,7 +33,7 @@ impl FetchWaiter {
     pub(crate) fn add_bytes(&self, bytes: usize) {
         let before = self
             .missing_bytes
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, |missing| Some(missing.saturating_sub(bytes)))
+            .try_update(Ordering::AcqRel, Ordering::Acquire, |missing| Some(missing.saturating_sub(bytes)))
             .unwrap_or(0);
         if before > 0 && before <= bytes {
             self.woken.notify_one();

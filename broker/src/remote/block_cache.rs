@@ -146,7 +146,7 @@ impl BlockCache {
         entries.iter().filter(|entry| entry.end_offset() == Some(offset)).for_each(|entry| entry.passed.notify_one());
         let find = |offset| entries.iter().find(|entry| entry.covers(offset));
         let (block, to_download) = match find(offset) {
-            None => (None, Some(offset).filter(|_| self.waiting.load(Ordering::Relaxed) < WAITING_MAX)),
+            None => (None, (self.waiting.load(Ordering::Relaxed) < WAITING_MAX).then_some(offset)),
             Some(entry) => {
                 *lock(&entry.used_at) = Instant::now();
                 let following = std::iter::successors(entry.end_offset(), |offset| find(*offset)?.end_offset());

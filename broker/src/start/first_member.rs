@@ -71,7 +71,7 @@ async fn admit_joiner(cluster: &Cluster, is_listed: bool, serve_kafka: impl Fn(A
         }
     };
     match contacted {
-        Ok(()) => record_join(&config, Some(advertised).filter(|_| !is_listed)).await,
+        Ok(()) => record_join(&config, (!is_listed).then_some(advertised)).await,
         Err(error) => keep_serving(&error.into()).await,
     }
 }

@@ -54,7 +54,7 @@ impl Formatter {
         }
         let class = parsed.value("formatter")?.unwrap_or(default_class);
         let (package, name) = class.split_at(class.rfind(['.', '$']).map_or(0, |at| at + 1));
-        let formatter = match Some(name).filter(|_| PACKAGES.contains(&package)) {
+        let formatter = match PACKAGES.contains(&package).then_some(name) {
             Some("DefaultMessageFormatter") => Formatter::Default(RecordFormat::new(&mut settings)?),
             Some("LoggingMessageFormatter") => Formatter::Logging(RecordFormat::new(&mut settings)?),
             Some("AvroMessageFormatter" | "JsonSchemaMessageFormatter" | "ProtobufMessageFormatter") => {

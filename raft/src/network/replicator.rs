@@ -145,7 +145,6 @@ impl Replicator {
         }
     }
 
-    #[expect(clippy::result_large_err, reason = "openraft wants it so")]
     fn handle_reply(&mut self, sent: &InFlightAppend, reply: std::io::Result<PeerReply>) -> Response {
         match reply {
             Ok(PeerReply::AppendEntries(Ok(response))) => {

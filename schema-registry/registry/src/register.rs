@@ -79,7 +79,7 @@ impl Registry {
         let Some(found) = self.find_matching_version(subject, submission, lookup)? else { return Ok(None) };
         let has_id = submission.id == Some(found.id);
         if submission.version == 0 || latest_only {
-            return Ok(Some(found).filter(|_| submission.id.is_none() || has_id));
+            return Ok((submission.id.is_none() || has_id).then_some(found));
         }
         let wanted = u32::try_from(submission.version).ok().filter(|_| has_id);
         let Some(version) = wanted.and_then(|number| self.store.version(subject, number)) else { return Ok(None) };

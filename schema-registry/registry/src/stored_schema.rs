@@ -24,7 +24,7 @@ impl Guid {
         if digits.len() != 32 {
             return None;
         }
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
+        for (byte, pair) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
             let pair = std::str::from_utf8(pair).ok().filter(|pair| !pair.starts_with('+'))?;
             *byte = u8::from_str_radix(pair, 16).ok()?;
         }

@@ -151,7 +151,7 @@ fn parse(offset: i64, file: &[u8]) -> Option<Snapshot> {
         return None;
     }
     let (rows, rest) = file[SNAPSHOT_HEADER_BYTES..].split_at_checked(count.checked_mul(SNAPSHOT_ENTRY_BYTES)?)?;
-    let mut entries = rows.chunks_exact(SNAPSHOT_ENTRY_BYTES).map(parse_entry).collect::<Option<Vec<_>>>()?;
+    let mut entries = rows.as_chunks().0.iter().map(parse_entry).collect::<Option<Vec<_>>>()?;
     let mut point = None;
     if let Some(rest) = rest.strip_prefix(EXTENSION_MAGIC) {
         let rest = parse_extension(rest, &mut entries)?;
@@ -165,7 +165,7 @@ fn parse(offset: i64, file: &[u8]) -> Option<Snapshot> {
     Some((entries, point))
 }
 
-fn parse_entry(row: &[u8]) -> Option<(i64, ProducerEntry)> {
+fn parse_entry(row: &[u8; SNAPSHOT_ENTRY_BYTES]) -> Option<(i64, ProducerEntry)> {
     let last = BatchMetadata::read(&row[10..34])?;
     let epoch = i16::from_be_bytes(row[8..10].try_into().ok()?);
     let txn_first_offset = i64::from_be_bytes(row[38..46].try_into().ok()?);
@@ -186,7 +186,7 @@ fn parse_extension<'a>(mut rest: &'a [u8], entries: &mut [(i64, ProducerEntry)])
         let (head, rows) = rest.split_at_checked(9)?;
         producer.last_seen_ms = i64::from_be_bytes(head[..8].try_into().ok()?);
         let (rows, next) = rows.split_at_checked(usize::from(head[8]) * BatchMetadata::BYTES)?;
-        for row in rows.chunks_exact(BatchMetadata::BYTES).take(BATCHES_RETAINED - 1) {
+        for row in rows.as_chunks::<{ BatchMetadata::BYTES }>().0.iter().take(BATCHES_RETAINED - 1) {
             producer.batches.push_front(BatchMetadata::read(row)?);
         }
         rest = next;

@@ -370,7 +370,7 @@ fn records_stay_deleted_after_a_crash_that_loses_the_checkpoint() {
             disk.restart(&mut Rng::with_seed(seed));
         }
         file_io::write_file(&disk, Path::new("/data/log-start-offset-checkpoint"), b"damaged").unwrap();
-        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+        let dir = LogDir::open(Arc::new(disk), Path::new("/data"), SharedLimits::default()).unwrap();
         let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
         let found = (log.log_start_offset(), log.epoch_for_offset(6), log.epoch_for_offset(7));
         assert_eq!(found, (7, None, Some(2)), "seed {seed}, {is_fetched_after_deletion}");
@@ -393,7 +393,7 @@ fn deleted_records_have_no_leader_epoch_after_a_truncation_and_a_power_loss() {
         drop((dir, log));
         disk.restart(&mut Rng::with_seed(seed));
         file_io::write_file(&disk, Path::new("/data/log-start-offset-checkpoint"), b"damaged").unwrap();
-        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+        let dir = LogDir::open(Arc::new(disk), Path::new("/data"), SharedLimits::default()).unwrap();
         let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
         assert_eq!([6, 7].map(|offset| log.epoch_for_offset(offset)), [None, Some(2)], "seed {seed}");
     }
@@ -416,7 +416,7 @@ fn deleted_records_get_no_leader_epoch_when_the_epochs_are_rebuilt() {
         let epochs = format!("/data/{}/leader-epoch-checkpoint", partition(0));
         let damaged = if seed % 2 == 0 { "/data/log-start-offset-checkpoint" } else { &epochs };
         file_io::write_file(&disk, Path::new(damaged), b"damaged").unwrap();
-        let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
+        let dir = LogDir::open(Arc::new(disk), Path::new("/data"), SharedLimits::default()).unwrap();
         let log = dir.open_replica(&partition(0), topic_id(1), config(), true).unwrap();
         assert_eq!([6, 7, 10].map(|offset| log.epoch_for_offset(offset)), [None, Some(2), Some(3)], "seed {seed}");
     }

@@ -63,7 +63,7 @@ pub(super) struct Ledger {
 /// Sends metadata changes to random nodes until the task is aborted. Keeps `ledger` locked during each change, so no
 /// change is in flight while another task holds the lock.
 pub(super) async fn run(addresses: Vec<String>, ledger: Arc<Mutex<Ledger>>, mut rng: Rng) {
-    for number in 0u64.. {
+    for number in 0..u64::MAX {
         tokio::time::sleep(INTERVAL).await;
         let mut ledger = ledger.lock().await;
         if !ledger.is_paused {

@@ -2,7 +2,6 @@
 
 use std::env;
 use std::io::Write;
-use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
 
@@ -13,10 +12,11 @@ pub fn ottla_path() -> &'static str {
 }
 
 /// Finds the binary if `CARGO_BIN_EXE_ottla` is unset, as it is when Cargo does not run the test. Test executables are
-/// in `deps/` beside the binary.
+/// below `build/`, which is beside the binary.
 fn find_in_target_directory() -> String {
     let test = env::current_exe().expect("the test's executable has a path");
-    let binary = test.parent().and_then(Path::parent).expect("the test is in a target directory").join("ottla");
+    let build = test.ancestors().find(|directory| directory.ends_with("build"));
+    let binary = build.expect("the test is in a target directory").with_file_name("ottla");
     assert!(binary.is_file(), "{} was not built", binary.display());
     binary.into_os_string().into_string().expect("the path is UTF-8")
 }

@@ -41,7 +41,7 @@ impl Dialer {
         let proxies = Matcher::builder()
             .https(environment.first(&["https_proxy", "HTTPS_PROXY"]).unwrap_or_default())
             .no(environment.first(&["no_proxy", "NO_PROXY"]).unwrap_or_default())
-            .build();
+            .build_lossy();
         let ca_variable = ca_variables.iter().copied().find(|name| environment.first(&[name]).is_some());
         let ca_path = environment.first(ca_variables).map(str::to_owned);
         Dialer { proxies, ca_variable: ca_variable.unwrap_or("SSL_CERT_FILE"), ca_path, tls: OnceCell::new() }

@@ -79,7 +79,7 @@ mod tests {
             is_standalone: voters == [2],
             ..Default::default()
         };
-        let stored = Some(&stored).filter(|_| !voters.is_empty());
+        let stored = (!voters.is_empty()).then_some(&stored);
         let (source, warning) = load(&format!("node.id=2 {settings}")).reconcile(2, stored)?;
         source.resolve(&Image::default(), -1)?;
         Ok((source.mode, warning.unwrap_or_default()))

@@ -36,7 +36,7 @@ pub(super) fn admit_producer(broker: &Broker, partition: &Partition, producer_id
         // No producer is idle at the earliest time, so none expires while the clock may be wrong.
         let expiry_ms = partition.expiry_clock().now_ms().unwrap_or(i64::MIN);
         let due = |next_ms: u64| (next_ms <= now.monotonic_ms).then_some(now.monotonic_ms + SWEEP_INTERVAL_MS);
-        if NEXT_SWEEP_MS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
+        if NEXT_SWEEP_MS.try_update(Ordering::Relaxed, Ordering::Relaxed, due).is_ok() {
             for other in broker.partitions().all() {
                 other.log().expire_producers(expiry_ms, EARLY_EXPIRATION_MS);
             }

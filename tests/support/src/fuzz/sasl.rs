@@ -145,7 +145,7 @@ impl CredentialStore for StubAccounts {
     fn scram(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
         let key = vec![7; if mechanism == Mechanism::ScramSha512 { 64 } else { 32 }];
         let credential = ScramCredential { salt: vec![1], stored_key: key.clone(), server_key: key, iterations: 4096 };
-        Some(credential).filter(|_| user.starts_with('a'))
+        user.starts_with('a').then_some(credential)
     }
 
     fn token(&self, mechanism: Mechanism, id: &str) -> Option<DelegationTokenCredential> {
@@ -155,9 +155,7 @@ impl CredentialStore for StubAccounts {
 
     fn bearer(&self, token: &str) -> Result<BearerIdentity, String> {
         let user = token.split('.').next().unwrap_or_default();
-        Some(BearerIdentity { user: user.into(), expires_unix_ms: 1 })
-            .filter(|_| !user.is_empty())
-            .ok_or("nobody".into())
+        (!user.is_empty()).then(|| BearerIdentity { user: user.into(), expires_unix_ms: 1 }).ok_or("nobody".into())
     }
 
     fn decoy(&self, _: Mechanism, user: &str) -> ScramParameters {

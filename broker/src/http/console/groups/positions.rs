@@ -85,7 +85,7 @@ pub(super) async fn for_group(
             let Some(topic) = topic else { continue };
             for index in partitions {
                 partials.entry(TopicPartition::new(Arc::clone(&topic.name), *index)).or_default().member =
-                    Some(member.id.as_str()).filter(|_| !is_share_group);
+                    (!is_share_group).then_some(member.id.as_str());
             }
         }
     }

@@ -3,6 +3,8 @@
 //! would read the real machine's files. The others are frequent,
 //! and a direct call saves the microseconds of a trap.
 
+#![expect(suspicious_runtime_symbol_definitions, reason = "x86-64 passes integers and pointers in the same registers")]
+
 use std::ffi::CStr;
 
 use libc::{addrinfo, c_char, c_int, c_long, sockaddr_in};
