@@ -38,10 +38,12 @@ pub(super) struct Dialer {
 
 impl Dialer {
     pub(super) fn new(environment: &Environment<'_>, ca_variables: &[&'static str]) -> Dialer {
-        let proxies = Matcher::builder()
-            .https(environment.first(&["https_proxy", "HTTPS_PROXY"]).unwrap_or_default())
-            .no(environment.first(&["no_proxy", "NO_PROXY"]).unwrap_or_default())
-            .build_lossy();
+        let exemptions = environment.first(&["no_proxy", "NO_PROXY"]).unwrap_or_default();
+        let through = |proxy: &str| Matcher::builder().https(proxy).no(exemptions);
+        // A malformed proxy counts as an unsupported one, so the requests that need it fail instead of bypassing it.
+        let proxies = through(environment.first(&["https_proxy", "HTTPS_PROXY"]).unwrap_or_default())
+            .build_strict()
+            .unwrap_or_else(|_| through("socks5://malformed.invalid").build_lossy());
         let ca_variable = ca_variables.iter().copied().find(|name| environment.first(&[name]).is_some());
         let ca_path = environment.first(ca_variables).map(str::to_owned);
         Dialer { proxies, ca_variable: ca_variable.unwrap_or("SSL_CERT_FILE"), ca_path, tls: OnceCell::new() }

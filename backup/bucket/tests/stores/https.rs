@@ -102,3 +102,12 @@ async fn https_goes_through_the_proxy() {
     let variables = [frontend.trust(), ("HTTPS_PROXY", &proxy)];
     put(&open("s3://test-bucket?endpoint=https://s3.store.invalid", &variables), "a").await.unwrap();
 }
+
+#[tokio::test]
+async fn a_malformed_proxy_is_not_bypassed() {
+    for proxy in ["ftp://proxy.invalid", "http://a:secret@proxy invalid"] {
+        let bucket = open("s3://test-bucket?endpoint=https://s3.store.invalid", &[("HTTPS_PROXY", proxy)]);
+        let error = put(&bucket, "a").await.unwrap_err().to_string();
+        assert!(error.contains("HTTPS_PROXY is not supported") && !error.contains("secret"), "{error}");
+    }
+}
