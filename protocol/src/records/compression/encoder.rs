@@ -69,7 +69,7 @@ impl Encoder {
             Encoder::None(out) => out,
             Encoder::Gzip(encoder) => encoder.finish().expect(INFALLIBLE_WRITE),
             Encoder::Snappy(encoder) => encoder.finish(),
-            Encoder::Lz4(encoder) => encoder.finish().expect(INFALLIBLE_WRITE),
+            Encoder::Lz4(encoder) => lz4::finish(encoder),
             Encoder::Lz4High(encoder) => encoder.finish(),
             Encoder::Zstd(encoder) => encoder.finish().expect("the input has the pledged size"),
             Encoder::CountOnly(_) => Vec::new(),

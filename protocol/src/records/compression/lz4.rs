@@ -39,13 +39,20 @@ pub(super) const FAST_LEVEL: i32 = 9;
 pub(super) fn compress(data: &[u8]) -> Vec<u8> {
     let mut encoder = encoder(Vec::with_capacity(data.len() / 2));
     encoder.write_all(data).expect("writing into memory does not fail");
-    encoder.finish().expect("writing into memory does not fail")
+    finish(encoder)
 }
 
 /// Returns an encoder that appends an LZ4 frame to `out`.
 pub(super) fn encoder(out: Vec<u8>) -> FrameEncoder<Vec<u8>> {
     let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_mode(BlockMode::Independent);
     FrameEncoder::with_frame_info(info, out)
+}
+
+/// Ends the frame. Without the flush, lz4_flex would add a content size to the header of a frame with one block, which
+/// Kafka does not write.
+pub(super) fn finish(mut encoder: FrameEncoder<Vec<u8>>) -> Vec<u8> {
+    encoder.flush().expect("writing into memory does not fail");
+    encoder.finish().expect("writing into memory does not fail")
 }
 
 /// Compresses `data` into a frame whose header checksum covers the magic number too, as the readers of Kafka 0.8 and

@@ -153,6 +153,19 @@ fn lz4_checksums_are_checked() {
 }
 
 #[test]
+fn lz4_frames_have_kafkas_header() {
+    for sample in samples() {
+        let mut encoder = Encoder::new(Codec::Lz4, None, sample.len(), Vec::new());
+        encoder.write(&sample);
+        for frame in [compress(Codec::Lz4, None, &sample), encoder.finish()] {
+            assert_eq!(frame[..7], [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82], "{} bytes", sample.len());
+        }
+        let old = lz4::compress_with_old_checksum(&sample);
+        assert!(decompress(Codec::Lz4, &old, MAX_BYTES).as_ref() == Ok(&sample));
+    }
+}
+
+#[test]
 fn lz4_legacy_header_checksum_is_accepted() {
     let mut compressed = compress(Codec::Lz4, None, b"from a producer of the old message format");
     let standard_checksum = compressed[6];
