@@ -1,18 +1,15 @@
 """Runs `ottla dev`, and calls its HTTP API."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import subprocess
 import tempfile
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Any, Literal, TypedDict, TypeVar
+from typing import Any, Literal, Self, TypedDict
 from urllib.parse import quote, urlencode, urlsplit
 
 FaultAction = Literal["error", "delay", "disconnect", "drop-response"]
-_Self = TypeVar("_Self", bound="Cluster")
 _TIMEOUT_S = 60
 
 
@@ -69,7 +66,7 @@ class Cluster:
         self.console_url: str = description["console_url"]
         self.dev_url: str = description["dev_url"]
 
-    def __enter__(self: _Self) -> _Self:  # noqa: PYI019 - typing.Self needs Python 3.11
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
