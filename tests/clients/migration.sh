@@ -67,7 +67,7 @@ run_applications() {
   clients check-totals "$broker" "$1" || status=1
   kill $! && wait $! || true
   [ $status -eq 0 ] || { tail "$run/streams.log"; return 1; }
-  if [ -n "${WITH_DAPR:-}" ]; then RESUME_AT=$(($1 - 100)) ONLY=1.18 RUN=TestResume "$here/../dapr/run" "$broker"; fi
+  if [ -n "${WITH_DAPR:-}" ]; then RESUME_AT=$(($1 - 100)) ONLY=1.19 RUN=TestResume "$here/../dapr/run" "$broker"; fi
 }
 
 # refused TEXT COMMAND...

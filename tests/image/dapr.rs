@@ -8,7 +8,7 @@ use crate::podman::{Container, ContainerSpec, DEADLINE, READY, image};
 /// Minimal pod resource limits.
 const SMALL_POD_LIMITS: &[&str] = &["--memory", "64m", "--cpus", "0.1", "--read-only", "--read-only-tmpfs=false"];
 /// The Dapr release for which `tests/clients/dapr` is built.
-const RELEASE: &str = "1.18";
+const RELEASE: &str = "1.19";
 
 #[test]
 fn dapr_round_trips_thousand_events_on_a_tenth_of_a_cpu() {

@@ -3,7 +3,7 @@
 use crate::go_suite;
 use crate::podman::{Container, ContainerSpec, DEADLINE, READY, image};
 
-const RELEASE: &str = "1.61";
+const RELEASE: &str = "1.63";
 /// One protocol version is enough here: `tests/clients/sarama` tests all versions against the same broker binary.
 const KAFKA_VERSION: &str = "3.6.0";
 const TESTS: [&str; 3] = ["TestProduce", "TestIdempotentProducer", "TestGroups"];

@@ -10,7 +10,7 @@ use crate::cargo_build;
 use crate::metrics::{Measurements, Metric};
 
 /// The Python client package, pinned to the version that the client tests use.
-const PACKAGE: &str = "confluent-kafka==2.16.1";
+const PACKAGE: &str = "confluent-kafka==2.16.2";
 const SCRIPT: &str = include_str!("rdkafka.py");
 
 /// The script's JSON output.

@@ -12,13 +12,15 @@ const HISTORY_POLL_MS = 60_000;
 /** Limits rendering time. */
 const MAX_ROWS = 200;
 
+/** @typedef {{id: string, state: string, protocol: string, lag?: number | null, lag_at_least?: number}} GroupRow */
+
 /**
  * A table of groups, with a warning if the list is partial.
  * @param {string} emptyText the text for an empty list
  */
 export function groupList(emptyText) {
   const list = listing([
-    { title: "Group ID", value: (group) => group.id, show: ({ id }) => el("a", { href: `#/groups/${encode(id)}` }, id) },
+    { title: "Group ID", value: (/** @type {GroupRow} */ group) => group.id, show: ({ id }) => el("a", { href: `#/groups/${encode(id)}` }, id) },
     { title: "State", value: (group) => group.state, show: (group) => state(group.state) },
     { title: "Protocol~", value: (group) => group.protocol },
     { title: "#Lag", value: lagOrder, show: lagText },

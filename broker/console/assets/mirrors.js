@@ -41,6 +41,8 @@ export async function showMirrors(main, signal) {
   poll(load, signal, POLL_MS, true);
 }
 
+/** @typedef {{name: string, state: string, partitions: unknown[], stopped: number, lag?: number | null, lagSeconds?: number | null}} TopicRow */
+
 /**
  * Returns a function that updates a mirror's section and returns it.
  * @param {string} name
@@ -50,7 +52,7 @@ export async function showMirrors(main, signal) {
  */
 function mirrorView(name, access, canAlter, reload) {
   const topics = listing([
-    { title: "Topic", value: (topic) => topic.name, show: (topic) => el("a", { href: `#/topics/${encode(topic.name)}` }, topic.name) },
+    { title: "Topic", value: (/** @type {TopicRow} */ topic) => topic.name, show: (topic) => el("a", { href: `#/topics/${encode(topic.name)}` }, topic.name) },
     { title: "State~", value: (topic) => topic.state, show: stateText },
     { title: "#Partitions~", value: (topic) => topic.partitions.length },
     { title: "#Stopped", value: (topic) => topic.stopped, show: ({ stopped }) => el("span", { class: stopped > 0 && "bad" }, count(stopped)) },

@@ -1,6 +1,6 @@
 module ottla.test/sarama
 
-go 1.22
+go 1.27.0
 
 require github.com/IBM/sarama v1.41.3
 

@@ -1,4 +1,4 @@
-// Adapts the tests to the API of components-contrib 1.18.
+// Adapts the tests to the API of components-contrib 1.19.
 
 package dapr
 

@@ -1,4 +1,4 @@
-// Adapts the tests to the API of Sarama 1.61.
+// Adapts the tests to the API of Sarama 1.63.
 
 package main
 
