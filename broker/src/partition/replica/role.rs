@@ -231,6 +231,8 @@ impl Partition {
     fn refresh_leader_state<'a>(&self, role: &'a mut Role, now_ms: u64) -> Option<&'a mut LeaderState> {
         let Role::Leader(leader_state) = role else { return None };
         leader_state.update_log_range(now_ms, self.log_range(self.leader_epoch()));
+        // A first upload and an eviction can happen without any fetch, if the partition is idle.
+        leader_state.leader.set_tiered(self.backup.tiered_start_offset().is_some());
         Some(leader_state)
     }
 
@@ -332,7 +334,6 @@ impl Partition {
             let decision = leader_state.stop_at_implausible_tail(fetch, decision);
             if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
-                leader_state.leader.set_tiered(self.tier().is_some());
             } else if decision == FetchDecision::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) {
                 // It has yet to reset its log, which a full disk may prevent for as long as it stays full.
                 leader_state.record_follower_log_start(fetch.replica.broker_id, UNSAVED_LOG_START);
@@ -408,10 +409,7 @@ impl Partition {
     pub(crate) fn check_lagging_replicas(self: &Arc<Self>) {
         // Clear the flag first, so that later appends queue another check.
         self.is_lag_check_queued.store(false, Ordering::Release);
-        self.update_leader_state(|leader_state, _| {
-            leader_state.leader.set_tiered(self.tier().is_some());
-            leader_state.request_isr_check();
-        });
+        self.update_leader_state(|leader_state, _| leader_state.request_isr_check());
     }
 
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on

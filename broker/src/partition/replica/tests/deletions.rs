@@ -1,6 +1,7 @@
 //! Tests the deletion of records and replicas between several brokers' partitions.
 
 use protocol::records::BatchBuilder;
+use state::cluster::{BackupChange, BackupCommit, ClusterBackup, PartitionBackup};
 use state::cluster::{Command, ElectionKind, NO_LEADER, PartitionId, PartitionState, Reassignment};
 use state::replica::FetchDecision;
 use tokio::time::timeout;
@@ -222,4 +223,31 @@ async fn unassigned_replica_is_set_aside_if_no_other_is_complete() {
         let is_kept = entries.any(|entry| entry.unwrap().file_name().to_string_lossy().ends_with("-stray"));
         assert_eq!(is_kept, are_others_lost);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_follower_rejoins_after_the_leader_has_uploaded_and_evicted() {
+    let mut brokers = start_with_two_records(&[KAFKA_DURABILITY, ("remote.storage.enable", "true")]).await;
+    let follower = brokers.nodes[&3].incarnation;
+    brokers.apply(&Command::FenceBroker(follower));
+    let backup = ClusterBackup { generation: "first".into(), ..ClusterBackup::default() };
+    let commit = BackupCommit {
+        partition: brokers.partition(1).id(),
+        leader_epoch: brokers.state().leader_epoch,
+        generation: backup.generation.clone(),
+        previous_revision: 0,
+        previous_manifest: None,
+        backup: PartitionBackup { end_offset: 2, is_tiered: true, ..PartitionBackup::default() },
+    };
+    for change in [BackupChange::StartGeneration { previous: None, backup }, BackupChange::Commit(Box::new(commit))] {
+        assert_eq!(brokers.apply(&Command::ChangeBackup(change)), [Ok(())]);
+    }
+    let leader = brokers.partition(1);
+    leader.log().advance_log_start_offset(2, crate::clock::wall_ms()).unwrap();
+    assert_eq!((leader.log_start_offset(), &brokers.state().isr[..]), (0, &[1, 2][..]));
+
+    // Incremental fetches omit a partition whose position has not changed.
+    brokers.apply(&Command::UnfenceBroker(follower));
+    brokers.process_isr_proposals();
+    assert_eq!(brokers.state().isr, [1, 2, 3]);
 }
