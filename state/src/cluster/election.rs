@@ -117,6 +117,10 @@ impl Image {
         if partition.leader == NO_LEADER {
             return;
         }
+        let is_unclean = matches!(method, ElectionMethod::Unclean | ElectionMethod::ByLog { is_complete: false });
+        if is_unclean && self.metadata_version >= MetadataVersion::V4 {
+            partition.log_election.outdated = partition.replicas.clone();
+        }
         if partition.replicas.len() == 1 {
             // The log election state is normally cleared when the new leader confirms its ISR with the controller. A
             // sole replica commits records without that step, so clear the state here.

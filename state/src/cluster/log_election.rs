@@ -115,6 +115,17 @@ impl PartitionState {
             || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
     }
 
+    /// Whether `report` has records that the last unclean election gave up, in place of those that `other` has kept. Its epoch
+    /// can be the higher one, if nothing has been written since.
+    fn contradicts_kept_log(&self, report: &LogReport, other: &LogReport) -> bool {
+        let (election, kept) = (&self.log_election, other.log.end_position());
+        let is_reconciled = !election.outdated.contains(&other.broker_id)
+            && !self.adding.contains(&other.broker_id)
+            && election.loss_of(other.broker_id) <= Some(Loss::Unflushed);
+        let has_kept_records = kept.end == 0 || kept.epoch >= 0 && report.log.contains(kept);
+        election.outdated.contains(&report.broker_id) && !self.is_current(report) && is_reconciled && !has_kept_records
+    }
+
     /// Returns the reports whose logs have every record that any replica knows to be committed. If no log qualifies,
     /// returns all the reports.
     fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>, version: MetadataVersion) -> Vec<&'a LogReport> {
@@ -152,8 +163,10 @@ impl Image {
 
     /// The most complete of the logs reported so far.
     pub(super) fn best_log(&self, partition: &PartitionState) -> Option<BestLog> {
-        let readable = self.active_reports(partition).filter(|report| !report.is_damaged).collect();
-        let reports = partition.consistent_reports(readable, self.metadata_version);
+        let readable = || self.active_reports(partition).filter(|report| !report.is_damaged);
+        let is_given_up = |report: &LogReport| readable().any(|other| partition.contradicts_kept_log(report, other));
+        let reports = readable().filter(|report| !is_given_up(report)).collect();
+        let reports = partition.consistent_reports(reports, self.metadata_version);
         let rank = |report: &&&LogReport| {
             let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
             // A replica may have lost more than records, such as the producers of tiered batches.

@@ -87,6 +87,9 @@ pub struct LogElection {
     /// any record, it requests a new comparison.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<i32>,
+    /// Replicas that have not been in sync since the last unclean election. Recorded from metadata version 4.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outdated: Vec<i32>,
     /// If set, no record of this leader epoch or of a later epoch has been committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uncommitted_epoch: Option<i32>,
@@ -169,7 +172,7 @@ impl LogElection {
 
     /// Drops the entries of all replicas for which `keep` is false.
     pub(super) fn retain(&mut self, keep: impl Fn(i32) -> bool) {
-        for ids in [&mut self.candidates, &mut self.compared, &mut self.absent] {
+        for ids in [&mut self.candidates, &mut self.compared, &mut self.absent, &mut self.outdated] {
             ids.retain(|id| keep(*id));
         }
         self.losses.retain(|entry| keep(entry.broker_id));

@@ -26,7 +26,8 @@ impl MetadataVersion {
     /// automatic unclean election waits for brokers that start together, and a reassignment drops no replica while none is
     /// complete. Followers whose disks fill at the same time do not take the ISR below its minimum size. A partition that
     /// is added to a recovered topic starts at the leader epoch of the others, and the first leader after a recovery gets a
-    /// higher one than any reported log has.
+    /// higher one than any reported log has. A log that an unclean election gave up does not win the next one against a replica
+    /// that has been in sync since.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

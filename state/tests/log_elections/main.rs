@@ -416,6 +416,32 @@ fn emptied_replica_that_was_in_sync_since_an_unclean_election_wins_a_tie_after_a
 }
 
 #[test]
+fn log_that_was_given_up_does_not_win_against_a_replica_that_has_been_in_sync_since() {
+    let kept = log(&[(0, 0)], 20, 20);
+    let emptied = LogSummary { start: 20, ..log(&[], 20, 20) };
+    for (given_up, kept, leader) in [
+        (log(&[(1, 0)], 10, 10), &kept, 2),
+        (log(&[(0, 0), (1, 10)], 30, 30), &kept, 2),
+        (log(&[(1, 0)], 10, 10), &emptied, 2),
+        // It has all that the other has.
+        (log(&[(0, 0)], 30, 30), &kept, 1),
+    ] {
+        let mut cluster = Cluster::with_settings(&[1, 2, 3], &[("unclean.leader.election.enable", "true")]);
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+        [1, 3, 2].into_iter().for_each(|id| cluster.fence(id));
+        cluster.restart(3);
+        cluster.report(3, kept.clone());
+        cluster.restart(2);
+        cluster.alter_isr(&[2, 3]);
+        [2, 3].into_iter().for_each(|id| cluster.fence(id));
+        [1, 2].into_iter().for_each(|id| cluster.restart(id));
+        cluster.report(1, given_up.clone());
+        cluster.report(2, kept.clone());
+        assert_eq!(cluster.outcome(), (leader, true), "{given_up:?} against {kept:?}");
+    }
+}
+
+#[test]
 fn replica_that_has_evicted_less_has_missed_no_deletion() {
     let mut cluster = Cluster::new(&[1, 2, 3], "1");
     cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
