@@ -90,6 +90,16 @@ fn share_group_gets_the_records_that_reuse_acknowledged_offsets() {
     }
 }
 
+/// Stops the broker, and accepts the loss of `events`. As after the loss of a disk, nothing says where the log ended.
+fn lose_only_replica(broker: &mut BrokerProcess) {
+    assert!(broker.stop().success());
+    fs::remove_dir_all(broker.data_dir().join("events-0")).unwrap();
+    for name in ["recovery-point-offset-checkpoint", "log-start-offset-checkpoint"] {
+        fs::remove_file(broker.data_dir().join(name)).unwrap();
+    }
+    fs::write(broker.data_dir().join("events-0.accept-loss"), "").unwrap();
+}
+
 #[test]
 fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_only_replica() {
     let store = FakeS3::start(1);
@@ -102,13 +112,7 @@ fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_on
     assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
     run(&broker.address, "topic purge events");
     run(&broker.address, "backup now");
-    assert!(broker.stop().success());
-    // As after the loss of its disk, nothing says where the log ended.
-    fs::remove_dir_all(broker.data_dir().join("events-0")).unwrap();
-    for name in ["recovery-point-offset-checkpoint", "log-start-offset-checkpoint"] {
-        fs::remove_file(broker.data_dir().join(name)).unwrap();
-    }
-    fs::write(broker.data_dir().join("events-0.accept-loss"), "").unwrap();
+    lose_only_replica(&mut broker);
     store.set_mode(Mode::Down);
     let broker = broker.restart();
     run_with_input(&broker.address, "produce events", "x\ny\nz\n");
@@ -117,6 +121,31 @@ fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_on
     run(&broker.address, "backup restore-topic events --as copy");
     assert_eq!(run(&broker.address, "consume copy --exit-at-end"), "x\ny\nz");
     assert_eq!(run(&broker.address, &format!("{consume} 1")), "x");
+}
+
+#[test]
+fn share_group_waits_for_the_bucket_that_has_the_records_after_an_accepted_loss() {
+    let store = FakeS3::start(1);
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let mut broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
+    run(&broker.address, "topic create events -p 1");
+    run_with_input(&broker.address, "produce events", "a\nb\n");
+    run(&broker.address, "group reset workers --share --topic events --to earliest");
+    let consume = "consume events --share --group workers -n";
+    assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    lose_only_replica(&mut broker);
+    let broker = broker.restart();
+    run_with_input(&broker.address, "produce events", "x\ny\nz\n");
+    run(&broker.address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
+    wait_until("the records are evicted", || offset_at(&broker.address, "events", "earliest-local") == Some(3));
+    store.set_mode(Mode::Down);
+    let broker = broker.restart();
+    std::thread::scope(|scope| {
+        let consumer = scope.spawn(|| run(&broker.address, &format!("{consume} 1")));
+        broker.await_line(&["failed to load a share partition", "the bucket"]);
+        store.set_mode(Mode::Healthy);
+        assert_eq!(consumer.join().unwrap(), "x");
+    });
 }
 
 #[test]

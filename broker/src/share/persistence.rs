@@ -123,12 +123,9 @@ async fn first_reused_offset(registry: &SharePartitions, leader: &ShareLeader) -
         return Ok(None);
     }
     let saved_end = saved.delivery.end_offset();
-    let found = Box::pin(leader.partition.find_epoch_end(saved.leader_epoch, saved_end)).await;
-    if leader.partition.unclean_epoch() > Some(saved.leader_epoch) {
-        return found.map(Some);
-    }
-    // An only replica can lose records without an election. That is rare, so the group does not wait for the bucket.
-    Ok(found.ok().filter(|offset| *offset < saved_end))
+    let found = Box::pin(leader.partition.find_epoch_end(saved.leader_epoch, saved_end)).await?;
+    // An only replica can lose records without an election.
+    Ok((found < saved_end || leader.partition.unclean_epoch() > Some(saved.leader_epoch)).then_some(found))
 }
 
 async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {
