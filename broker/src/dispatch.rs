@@ -198,6 +198,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_deferred::<backup_step::BackupStepRequest, _, _>(0..=0, handlers::backup::handle_step),
         async_deferred::<mirror::MirrorRequest, _, _>(0..=0, handlers::mirror::handle),
         async_immediate::<tiered_end::TieredEndRequest, _, _>(0..=0, handlers::tiered_end::handle),
+        async_immediate::<local_starts::LocalStartsRequest, _, _>(0..=0, handlers::local_starts::handle),
         async_deferred::<share_state::ShareStateRequest, _, _>(0..=0, handlers::share::state_operation::handle),
         async_deferred::<write_dead_letters::WriteDeadLettersRequest, _, _>(
             0..=0,

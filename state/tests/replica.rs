@@ -391,6 +391,19 @@ fn follower_truncates_where_leader_epochs_diverge() {
 }
 
 #[test]
+fn follower_vouches_once_for_a_log_that_it_knows_to_be_committed() {
+    let log = LogRange { last_epoch: 3, ..log(10) };
+    for (high_watermark, unclean_epoch, last_epoch) in [(10, None, -1), (9, None, 3), (10, Some(4), 3)] {
+        let mut follower = PartitionFollower::new(EPOCH, high_watermark);
+        follower.set_guard(TruncationGuard::Committed { unclean_epoch });
+        assert_eq!(follower.vouch_for(log), last_epoch < 0);
+        assert_eq!(follower.fetch(incarnation(2), log).last_epoch, last_epoch);
+        assert_eq!(follower.fetch(incarnation(2), LogRange { end: 11, ..log }).last_epoch, 3);
+        assert!(!follower.vouch_for(log), "a second refusal empties the log");
+    }
+}
+
+#[test]
 fn a_follower_disputes_a_leader_that_lacks_committed_records() {
     use FollowerStep::{Dispute, TruncateTo};
     let log = LogRange { last_epoch: 4, ..log(10) };

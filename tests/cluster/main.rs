@@ -48,6 +48,7 @@ mod scrubber;
 mod share_groups;
 mod spreading_damage;
 mod test_cluster;
+mod tier_exit;
 mod tier_repair;
 mod torn_writes;
 mod unclean_elections;

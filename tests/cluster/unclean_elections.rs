@@ -133,6 +133,7 @@ fn share_group_waits_for_the_bucket_that_has_the_records_after_an_accepted_loss(
     run(&broker.address, "group reset workers --share --topic events --to earliest");
     let consume = "consume events --share --group workers -n";
     assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    run(&broker.address, "topic purge events");
     lose_only_replica(&mut broker);
     let broker = broker.restart();
     run_with_input(&broker.address, "produce events", "x\ny\nz\n");

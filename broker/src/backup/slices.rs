@@ -69,7 +69,9 @@ pub(super) fn invalidations(image: &Image) -> u32 {
 
 /// Returns `committed` adjusted to the leader's log and the topic's settings.
 pub(super) fn reconcile(partition: &Partition, committed: &PartitionBackup) -> PartitionBackup {
-    let (log, is_tiered) = (partition.log(), partition.is_tiering_enabled());
+    // `committed` may already show that the partition has left tiered storage.
+    let is_tiered = partition.is_tiering_enabled() && (committed.is_tiered || !partition.is_leaving_tier());
+    let log = partition.log();
     let local_start = log.log_start_offset();
     if committed.is_tiered {
         return if is_tiered {

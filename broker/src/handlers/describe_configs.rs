@@ -4,6 +4,7 @@
 
 use client::health::{
     Finding, Level, WARNING_KEY, corrupt_logs, hanging_transactions, offline_logs, rejected_writes, stalled_disk,
+    unfinished_tier_exits,
 };
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
@@ -153,10 +154,12 @@ fn warnings(context: &Context) -> Vec<Finding> {
         (count > 0).then(|| finding(context.broker.node_id(), count, &names))
     };
     let partitions = context.broker.partitions();
+    let leaving = partitions.all().into_iter().filter(|partition| partition.is_leader() && partition.is_leaving_tier());
     let logs = [
         report(partitions.offline_only_replicas(), offline_logs),
         report(partitions.corrupt_logs(), corrupt_logs),
         report(hanging(context), hanging_transactions),
+        report(leaving.map(|partition| partition.log().partition().clone()).collect(), unfinished_tier_exits),
         partitions.disk_stall().map(|stall| stalled_disk(context.broker.node_id(), &stall)),
     ];
     let mut findings: Vec<_> = logs.into_iter().flatten().chain(registry).collect();

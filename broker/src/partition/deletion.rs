@@ -13,6 +13,7 @@ use storage::{Deletion, LogConfig, PartitionLog, StorageError};
 use tracing::{info, warn};
 
 use crate::clock::wall_ms;
+use crate::mutex::lock;
 use crate::partition::Partition;
 
 /// Why a log's oldest records are removed.
@@ -70,6 +71,7 @@ impl Partition {
     /// Removes the closed segments that end at or before `end_offset`, and returns their size.
     pub(super) fn trim_segments(&self, end_offset: i64, trim: Trim) -> Result<u64, StorageError> {
         let log = self.log();
+        let _eviction = lock(&self.backup.eviction);
         self.permit_trim(log, end_offset, trim)?;
         log.delete_segments_below(end_offset)
     }
@@ -85,6 +87,7 @@ impl Partition {
     ) -> Result<usize, StorageError> {
         let log = self.log();
         let below = log.expired_end_offset(config, now_ms).min(end_offset());
+        let _eviction = lock(&self.backup.eviction);
         self.permit_trim(log, below, trim)?;
         log.apply_retention_below(config, below, now_ms)
     }

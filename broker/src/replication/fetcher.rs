@@ -27,6 +27,7 @@ use super::leader_check::LeaderCheck;
 use super::leader_offsets::fetch_log_ranges;
 use super::offset_gaps::{Confirmed, GapComparison, confirmed_prefix};
 use super::throttle::{ReplicaThrottle, ReplicationSide};
+use super::tier_exit::refetch_if_evicted;
 use super::tiered_start::{TierCheckWait, fetch_tiered_end, restore_tiered_producers};
 use super::unavailable_replicas::ReplicaCheck;
 use crate::clock::sleep_until_some;
@@ -355,6 +356,7 @@ impl ReplicaFetcher {
                 match data.error_code {
                     ErrorCode::NONE => {
                         let mut fetched = to_fetched_partition(partition, position, data, total_bytes);
+                        refetch_if_evicted(&self.cluster, &fetched);
                         match self.keep_confirmed(&mut fetched).await
                             && fetch_gap_epochs(connection, self.cluster.node_id(), &mut fetched).await?
                         {
@@ -434,7 +436,9 @@ impl ReplicaFetcher {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return };
         let (leader, fetch) = (self.source, position.fetch);
         match followed.errors.leader_check.can_serve(&self.cluster, partition, leader, log_start..fetch.offset).await {
-            Some(true) => self.cluster.partitions().report_missed_tombstones(partition),
+            Some(true) => {
+                self.cluster.partitions().request_refetch(partition, "may lack tombstones that the leader has removed")
+            }
             Some(false) if partition.may_mix_logs(fetch.leader_epoch) => {
                 warn!(
                     %partition, leader,

@@ -18,6 +18,7 @@ mod preferred_leader;
 mod repair;
 mod replica_reports;
 mod throttle;
+mod tier_exit;
 mod tiered_start;
 mod unavailable_replicas;
 
@@ -44,6 +45,7 @@ pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
     peer_defaults::start(Arc::clone(&cluster), stop.clone());
     tokio::spawn(disk_full::step_down_when_full(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(preferred_leader::run_leader_rebalance(Arc::clone(&cluster), stop.clone()));
+    tokio::spawn(tier_exit::run_tier_exits(Arc::clone(&cluster), stop.clone()));
     tokio::spawn(spawn_fetchers(cluster, stop));
 }
 

@@ -24,7 +24,10 @@ pub(super) async fn run_leader_rebalance(cluster: Arc<Cluster>, mut stop: watch:
             () = sleep(rebalance.interval) => {}
             _ = stop.changed() => return,
         }
-        let misplaced = cluster.image().non_preferred_leaderships(cluster.node_id(), rebalance.tolerated_percent);
+        let mut misplaced = cluster.image().non_preferred_leaderships(cluster.node_id(), rebalance.tolerated_percent);
+        // The preferred replica may lack the records that another is fetching again.
+        let open = |id: &PartitionId| cluster.partitions().get_open(id.topic_id, id.partition);
+        misplaced.retain(|id| open(id).is_none_or(|partition| !partition.is_leaving_tier()));
         let mut moved = 0;
         for partitions in misplaced.chunks(TRANSFER_BATCH_MAX) {
             moved += elect_preferred(&cluster, partitions).await;

@@ -31,6 +31,7 @@ pub use partitions::{PartitionProblem, ProblemGroup, is_loopback_host, problem_g
 pub use quorum::{Voter, VoterState, voters};
 pub use reported::{
     REGISTRY_CHECK, WARNING_KEY, corrupt_logs, encode_warning, hanging_transactions, is_disk_warning, offline_logs,
+    unfinished_tier_exits,
 };
 pub use share_groups::{stalled_share_group, unusable_dead_letter_queue};
 pub use survey::{BrokerReport, Members, Survey};

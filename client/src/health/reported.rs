@@ -46,6 +46,16 @@ pub fn hanging_transactions(broker_id: i32, count: usize, names: &[String]) -> F
     Finding::warn(LOGS_CHECK, what, remedy)
 }
 
+/// Like [`offline_logs`], for partitions that stay in tiered storage although it has been turned off.
+#[must_use]
+pub fn unfinished_tier_exits(broker_id: i32, count: usize, names: &[String]) -> Finding {
+    let what =
+        describe_logs(broker_id, "needs tiered storage until all replicas have the same records in", count, names);
+    let remedy = "keep the bucket and wait; the replicas must all be in sync and be more than min.insync.replicas, and any \
+                  upgrade must be finalized";
+    Finding::warn(LOGS_CHECK, what, remedy)
+}
+
 fn failed_logs(broker_id: i32, problem: &str, count: usize, names: &[String]) -> Finding {
     let remedy = format!("find the cause and the remedy among the errors in the log of broker {broker_id}");
     Finding::fail(LOGS_CHECK, describe_logs(broker_id, problem, count, names), remedy)

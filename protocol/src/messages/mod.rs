@@ -58,6 +58,7 @@ pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
 pub mod list_transactions;
+pub mod local_starts;
 pub mod metadata;
 pub mod mirror;
 pub mod offset_commit;

@@ -71,6 +71,9 @@ impl Image {
             Command::GiveUpPartitions { replica, partitions, keeps_min_isr } => {
                 CommandResult::Items(self.give_up_partitions(*replica, partitions, *keeps_min_isr))
             }
+            Command::TransferLeadership { partition, leader_epoch, successor } => {
+                CommandResult::Items(self.transfer_leadership(*partition, *leader_epoch, *successor))
+            }
             Command::ReportReplicas { replica, reports } => {
                 CommandResult::Items(self.report_replicas(*replica, reports))
             }

@@ -9,11 +9,14 @@ use super::api_error::ApiError;
 use super::backup_change::{BackupChange, BackupCommit, RestoredTopic};
 use super::backup_state::{ClusterBackup, PartitionBackup, TopicRestore};
 use super::image::{ConfigResource, Image, Topic};
+use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 use super::recovery::{LEADER_EPOCH_GAP, PRODUCER_ID_GAP};
 use super::snapshot::Record;
 use super::topic_types::PartitionId;
 use super::topics::unknown_topic_id;
+
+const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 
 impl Image {
     /// The state of the backup, or `None` if the cluster has never used a bucket.
@@ -194,8 +197,26 @@ impl Image {
             // Records may have been deleted during the upload.
             backup.advance_start(current.start_offset, current.start_position);
         }
+        if current.is_tiered && !backup.is_tiered && self.metadata_version >= MetadataVersion::V4 {
+            self.leave_tier(commit.partition, current.end_offset)?;
+        }
         self.partition_backups.insert(commit.partition, Arc::new(backup));
         Ok(())
+    }
+
+    /// Fails if tiered storage has been enabled again since the leader's decision, because replicas then evict again.
+    fn leave_tier(&mut self, id: PartitionId, tiered_end: i64) -> Result<(), ApiError> {
+        let configs = self.topic_by_id(id.topic_id).and_then(|topic| self.topic_configs(&topic.name));
+        let setting = configs.and_then(|configs| configs.get(REMOTE_STORAGE_ENABLE));
+        if setting.is_some_and(|text| text.trim().eq_ignore_ascii_case("true")) {
+            return Err(concurrent_change());
+        }
+        let record = |_: &Image, _, partition: &mut PartitionState, _: &PartitionId| {
+            partition.evicted_below = partition.evicted_below.max(Some(tiered_end));
+            partition.partition_epoch += 1;
+            Ok(())
+        };
+        self.update_each_partition(&[id], |id| *id, record).into_iter().collect()
     }
 
     fn invalidate_backup(&mut self, topic_id: Uuid) {

@@ -140,6 +140,15 @@ pub enum Command {
     ChangeBackup(BackupChange),
     /// Changes the mirrors. Requires [`MetadataVersion::V4`].
     ChangeMirrors(MirrorChange),
+    /// Hands a partition to another in-sync replica, at its leader's request. Requires [`MetadataVersion::V4`].
+    TransferLeadership {
+        /// The partition.
+        partition: PartitionId,
+        /// The current leader's epoch.
+        leader_epoch: i32,
+        /// The broker that is to lead.
+        successor: i32,
+    },
 }
 
 impl Command {
@@ -177,6 +186,7 @@ impl Command {
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,
             Command::GiveUpPartitions { .. } | Command::ReportReplicas { .. } => false,
+            Command::TransferLeadership { .. } => false,
         }
     }
 }

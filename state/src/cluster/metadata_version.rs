@@ -27,7 +27,7 @@ impl MetadataVersion {
     /// complete. Followers whose disks fill at the same time do not take the ISR below its minimum size. A partition that
     /// is added to a recovered topic starts at the leader epoch of the others, and the first leader after a recovery gets a
     /// higher one than any reported log has. A log that an unclean election gave up does not win the next one against a replica
-    /// that has been in sync since.
+    /// that has been in sync since. A leader can name its successor, and the end of a partition's tiered storage is recorded.
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;

@@ -43,6 +43,10 @@ pub struct PartitionState {
     /// it below its high watermark. Recorded only in metadata version 2 and later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean_epoch: Option<i32>,
+    /// Where tiered storage ended when it was last disabled. An older copy of a replica may have evicted the records below
+    /// this offset. Recorded from metadata version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evicted_below: Option<i64>,
     /// The state for electing a leader by comparing the logs of replicas outside the ISR and ELR. Recorded from
     /// metadata version 2.
     #[serde(default, skip_serializing_if = "LogElection::is_empty")]
@@ -64,6 +68,7 @@ impl PartitionState {
             removing: Vec::new(),
             is_recovering: false,
             unclean_epoch: None,
+            evicted_below: None,
             log_election: LogElection::default(),
         }
     }

@@ -159,6 +159,26 @@ impl Image {
         self.update_each_partition(partitions, |id| *id, change)
     }
 
+    pub(super) fn transfer_leadership(
+        &mut self,
+        id: PartitionId,
+        leader_epoch: i32,
+        successor: i32,
+    ) -> Vec<Result<(), ApiError>> {
+        let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, _: &PartitionId| {
+            let reject = |error: ErrorCode| Err(ApiError::new(error, error.default_message()));
+            if partition.leader_epoch != leader_epoch {
+                return reject(ErrorCode::FENCED_LEADER_EPOCH);
+            } else if !partition.isr.contains(&successor) || !image.is_active(successor) {
+                return reject(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
+            }
+            let next = PartitionState { leader: successor, ..partition.clone() };
+            *partition = image.finalize_partition(rules, partition, next);
+            Ok(())
+        };
+        self.update_each_partition(&[id], |id| *id, change)
+    }
+
     pub(super) fn reassign_partitions(&mut self, partitions: &[Reassignment]) -> Vec<Result<(), ApiError>> {
         let before = self.clone();
         let outcomes = self.update_each_partition(partitions, |request| request.partition, Image::reassign);

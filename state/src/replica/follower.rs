@@ -91,13 +91,16 @@ pub struct PartitionFollower {
     leader_high_watermark: i64,
     leader_log_start: i64,
     guard: TruncationGuard,
+    /// See [`PartitionFollower::vouch_for`].
+    vouched_end: Option<i64>,
 }
 
 impl PartitionFollower {
     /// Starts following in `leader_epoch` with the replica's current high watermark.
     pub fn new(leader_epoch: i32, high_watermark: i64) -> PartitionFollower {
         let guard = TruncationGuard::Committed { unclean_epoch: None };
-        PartitionFollower { leader_epoch, leader_high_watermark: high_watermark, leader_log_start: 0, guard }
+        let leader_high_watermark = high_watermark;
+        PartitionFollower { leader_epoch, leader_high_watermark, leader_log_start: 0, guard, vouched_end: None }
     }
 
     /// Sets which records must not be truncated, from new metadata. This can change within a leader epoch.
@@ -143,9 +146,17 @@ impl PartitionFollower {
         self.leader_log_start.min(self.high_watermark(log)).max(log.start)
     }
 
+    /// Keeps a log that ends where the leader's starts, if all of it is known to be committed. The leader has no epoch to
+    /// compare there, so the next fetch names none. Returns false if the log must be emptied as usual.
+    pub fn vouch_for(&mut self, log: LogRange) -> bool {
+        let is_committed = self.high_watermark(log) == log.end && !self.has_missed_unclean_election(log.last_epoch);
+        log.start < log.end && is_committed && self.vouched_end.replace(log.end) != Some(log.end)
+    }
+
     /// Builds the next fetch request.
     pub fn fetch(&self, replica: BrokerIncarnation, log: LogRange) -> FollowerFetch {
-        FollowerFetch { replica, leader_epoch: self.leader_epoch, offset: log.end, last_epoch: log.last_epoch }
+        let last_epoch = if self.vouched_end == Some(log.end) { -1 } else { log.last_epoch };
+        FollowerFetch { replica, leader_epoch: self.leader_epoch, offset: log.end, last_epoch }
     }
 
     /// Decides how to handle the response to `request`, given the current `log`. `end_of_epoch` looks up where a leader

@@ -12,8 +12,10 @@ mod isr_request;
 mod leader;
 mod log_range;
 mod partition_metadata;
+mod tier_exit;
 
 pub use follower::{FollowerStep, LeaderResponse, PartitionFollower, TruncationGuard};
 pub use leader::{FetchDecision, FollowerFetch, LeaderConfig, PartitionLeader};
 pub use log_range::{EpochEnd, LogRange, check_leader_epoch};
 pub use partition_metadata::{Assignment, Replica};
+pub use tier_exit::TierExitStep;

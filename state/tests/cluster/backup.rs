@@ -1,8 +1,8 @@
 //! The metadata fences stale writers of the backup.
 
 use state::cluster::{
-    BackupChange, BackupCommit, BlockRef, BrokerIncarnation, ClusterBackup, ClusterRestore, PartitionBackup,
-    PartitionId, PointTimes, Reassignment, RestoredTopic, TopicSource,
+    BackupChange, BackupCommit, BlockRef, BrokerIncarnation, ClusterBackup, ClusterRestore, MetadataVersion,
+    PartitionBackup, PartitionId, PointTimes, Reassignment, RestoredTopic, TopicSource,
 };
 
 use super::*;
@@ -52,6 +52,22 @@ fn upload() -> BackupCommit {
         previous_revision: 0,
         previous_manifest: None,
         backup,
+    }
+}
+
+#[test]
+fn partition_stays_tiered_if_the_setting_is_enabled_again_before_its_leader_has_finished() {
+    let mut image = backed_up_image();
+    image.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+    let tiered = PartitionBackup { is_tiered: true, ..upload().backup };
+    assert!(change(&mut image, BackupChange::Commit(Box::new(BackupCommit { backup: tiered.clone(), ..upload() }))));
+    let exit = BackupCommit { backup: tiered.next_revision(0), previous_manifest: tiered.manifest, ..upload() };
+    for (is_enabled, evicted_below) in [(true, None), (false, Some(10))] {
+        let setting = ConfigChange::Replace([("remote.storage.enable".into(), is_enabled.to_string())].into());
+        let resource = ConfigResource::Topic("t".into());
+        image.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource, change: setting }]));
+        assert_eq!(change(&mut image, BackupChange::Commit(Box::new(exit.clone()))), !is_enabled);
+        assert_eq!(image.topic("t").unwrap().partitions[0].evicted_below, evicted_below);
     }
 }
 

@@ -442,6 +442,17 @@ fn log_that_was_given_up_does_not_win_against_a_replica_that_has_been_in_sync_si
 }
 
 #[test]
+fn only_the_current_leader_hands_over_and_only_to_an_in_sync_replica() {
+    let mut cluster = Cluster::new(&[1, 2, 3], "1");
+    cluster.alter_isr(&[1, 3]);
+    for (leader_epoch, successor, outcome) in [(0, 2, (1, 0)), (0, 3, (3, 1)), (0, 1, (3, 1))] {
+        cluster.image.apply(&Command::TransferLeadership { partition: PARTITION, leader_epoch, successor });
+        let partition = cluster.partition();
+        assert_eq!(((partition.leader, partition.leader_epoch), &partition.isr[..]), (outcome, &[1, 3][..]));
+    }
+}
+
+#[test]
 fn replica_that_has_evicted_less_has_missed_no_deletion() {
     let mut cluster = Cluster::new(&[1, 2, 3], "1");
     cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));

@@ -296,8 +296,11 @@ impl Backup {
                 let rows = topic_rows(&table, topic.id);
                 retention.protect(&mut placed.topic, rows).await?;
                 let rows = rows.iter().filter(|row| (row.partition.partition as usize) < topic.partitions.len());
-                placed.source.tiered =
-                    rows.filter_map(|row| Some((row.partition.partition, row.tiered_part()?))).collect();
+                // A partition that was leaving tiered storage is downloaded whole.
+                if config.topic_config(Some(&placed.topic.configs.clone().into())).local_retention.is_some() {
+                    placed.source.tiered =
+                        rows.filter_map(|row| Some((row.partition.partition, row.tiered_part()?))).collect();
+                }
                 partitions += topic.partitions.len();
                 topics.push(placed);
             }

@@ -150,7 +150,8 @@ async fn download_partition(
 ) -> Result<(), BackupError> {
     // A copy has its own topic ID, so it cannot share the original's objects.
     let is_copy = partition.id() != point.partition;
-    let start_offset = point.tiered_part().filter(|_| !is_copy).map_or(point.start_offset, |tiered| tiered.end_offset);
+    let is_tiered = !is_copy && backup.cluster.image().partition_backup(partition.id()).is_some_and(|it| it.is_tiered);
+    let start_offset = point.tiered_part().filter(|_| is_tiered).map_or(point.start_offset, |tiered| tiered.end_offset);
     let next_offset = write(partition, move |partition| partition.begin_restore(start_offset)).await?;
     let mut blocks = BlockStream::new(archive, point, next_offset, read_ahead_bytes);
     while let Some((offsets, block)) = blocks.next().await {

@@ -73,6 +73,7 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(CLUSTER_DENIED, |_| backup_step::BackupStepRequest::default()),
         api_case(CLUSTER_DENIED, |_| mirror::MirrorRequest::default()),
         api_case(CLUSTER_DENIED, |_| tiered_end::TieredEndRequest::default()),
+        api_case(CLUSTER_DENIED, |_| local_starts::LocalStartsRequest::default()),
         api_case(CLUSTER_DENIED, |_| remove_nodes::RemoveNodesRequest { node_ids: vec![2], ..Default::default() }),
         api_case(CLUSTER_DENIED, |_| DescribeUserScramCredentialsRequest { users: None }),
         api_case(CLUSTER_DENIED, alter_user_scram_credentials),

@@ -73,13 +73,10 @@ impl Partitions {
         self.replication_queues().request_repair();
     }
 
-    /// Has a compacted log fetched again from its start, in the same way as a corrupt one.
-    pub(crate) fn report_missed_tombstones(&self, partition: &Partition) {
+    /// Has an intact log fetched again from its start, in the same way as a corrupt one. `problem` completes "replica".
+    pub(crate) fn request_refetch(&self, partition: &Partition, problem: &str) {
         if lock(&self.repairs.corrupt).insert(partition.key()) {
-            warn!(
-                %partition,
-                "replica may lack tombstones that the leader has removed; it will be fetched again from the start"
-            );
+            warn!(%partition, "replica {problem}; it will be fetched again from the start");
             self.replication_queues().request_repair();
         }
     }

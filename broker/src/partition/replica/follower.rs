@@ -148,6 +148,11 @@ impl Partition {
             self.leader_high_watermark.store(high_watermark, Ordering::Relaxed);
         }
         let log = self.log_range(self.log().last_epoch());
+        // The other replicas may need these records, which are about to leave the bucket.
+        let starts_at_end = matches!(response, LeaderResponse::OutOfRange { log_start, .. } if log_start == log.end);
+        if starts_at_end && self.is_leaving_tier() && follower.vouch_for(log) {
+            return Ok(());
+        }
         let step = follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch));
         if matches!(step, FollowerStep::Append { .. }) {
             self.disputed_epoch.store(-1, Ordering::Relaxed);

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, Weak};
 
 use protocol::ErrorCode;
-use state::cluster::{Image, IsrChange, NO_LEADER, PartitionBackup, PartitionState, Topic};
+use state::cluster::{Image, IsrChange, NO_LEADER, PartitionState, Topic};
 use state::replica::{
     Assignment, EpochEnd, FetchDecision, FollowerFetch, LeaderConfig, LogRange, PartitionFollower, PartitionLeader,
     TruncationGuard, check_leader_epoch,
@@ -311,13 +311,12 @@ impl Partition {
     /// Validates a follower's fetch on arrival and records the follower's position.
     pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
         // A follower without records, or behind the local log, skips what tiered storage has.
-        let is_moved = |tier: Arc<PartitionBackup>| {
-            fetch.offset < self.log().log_start_offset() || fetch.last_epoch < 0 && fetch.offset < tier.end_offset
-        };
-        if self.tier().is_some_and(is_moved) && self.is_leader() && fetch.leader_epoch == self.leader_epoch() {
+        let tiered_end = self.remote_end_offset();
+        let is_moved =
+            fetch.offset < self.log().log_start_offset() || fetch.last_epoch < 0 && fetch.offset < tiered_end;
+        if is_moved && self.tier().is_some() && self.is_leader() && fetch.leader_epoch == self.leader_epoch() {
             return FetchDecision::Rejected(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE);
         }
-        let tiered_end = self.tier().map_or(0, |tier| tier.end_offset);
         let leader_decision = self.update_leader_state(|leader_state, now_ms| {
             if let Some(restart) = leader_state.leader.restart_of_empty_log(fetch, log_start, tiered_end) {
                 return FetchDecision::Diverging(restart);

@@ -18,6 +18,8 @@ pub(in crate::partition) struct BackupState {
     /// The log start offset of a tiered partition, or [`NOT_TIERED`]. It lets requests avoid the lock.
     tiered_start_offset: AtomicI64,
     fields: Mutex<Fields>,
+    /// Held from the check of an eviction until the log start offset has moved.
+    pub(in crate::partition) eviction: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -28,6 +30,12 @@ struct Fields {
     has_used_bucket: bool,
     /// Set if the topic has `remote.storage.enable`.
     local_retention: Option<LocalRetention>,
+    /// Whether that image has other replicas.
+    is_replicated: bool,
+    /// See [`state::cluster::PartitionState::evicted_below`].
+    evicted_below: Option<i64>,
+    /// Whether a leader has reported its log start offset since this log was opened.
+    has_compared_start: bool,
     /// The high watermark when the latest attempt at a restore point started.
     point_start_offset: i64,
     /// The records below this offset are in a restore point. It is 0 until this broker has seen one complete.
@@ -56,7 +64,23 @@ pub(crate) struct TierCheck {
 
 impl Fields {
     fn tier(&self) -> Option<&Arc<PartitionBackup>> {
-        self.uploaded.as_ref().filter(|uploaded| uploaded.is_tiered && self.local_retention.is_some())
+        self.uploaded.as_ref().filter(|uploaded| uploaded.is_tiered && self.local_retention().is_some())
+    }
+
+    fn is_leaving_tier(&self) -> bool {
+        self.local_retention.is_none()
+            && self.is_replicated
+            && self.uploaded.as_ref().is_some_and(|uploaded| uploaded.is_tiered)
+    }
+
+    fn local_retention(&self) -> Option<LocalRetention> {
+        let unlimited = LocalRetention { age_ms: None, size_bytes: None };
+        self.local_retention.or(self.is_leaving_tier().then_some(unlimited))
+    }
+
+    /// Tiered records are in the backup, so they outrank `ottla.backup.exclude`.
+    fn is_excluded(&self) -> bool {
+        self.is_excluded && !self.is_leaving_tier()
     }
 }
 
@@ -64,7 +88,7 @@ impl BackupState {
     pub(in crate::partition) fn new() -> BackupState {
         // A check that was requested before a restart is forgotten, so every log starts with one.
         let fields = Mutex::new(Fields { tier_check: Some(TierCheck::default()), ..Fields::default() });
-        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields }
+        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields, eviction: Mutex::default() }
     }
 
     pub(in crate::partition) fn tiered_start_offset(&self) -> Option<i64> {
@@ -116,7 +140,7 @@ impl Partition {
 
     /// Whether the topic has `ottla.backup.exclude`.
     pub(crate) fn is_excluded_from_backup(&self) -> bool {
-        lock(&self.backup.fields).is_excluded
+        lock(&self.backup.fields).is_excluded()
     }
 
     /// Whether nothing may expire by time yet, because it has just been restored.
@@ -126,21 +150,52 @@ impl Partition {
     }
 
     pub(in crate::partition) fn apply_backup_state(&self, image: &Image) {
+        let state = image.topic_by_id(self.topic_id).and_then(|topic| topic.partition(self.index));
         self.backup.update(|fields| {
+            fields.is_replicated = state.is_some_and(|state| state.replicas.len() > 1);
+            fields.evicted_below = state.and_then(|state| state.evicted_below);
             fields.uploaded = image.partition_backup(self.id()).cloned();
             fields.has_used_bucket = image.backup().is_some();
         });
     }
 
-    /// Whether the topic has `remote.storage.enable`. [`Partition::tier`] follows once the leader has recorded that.
+    /// Whether the topic has `remote.storage.enable`, or the partition [is leaving](Partition::is_leaving_tier) tiered storage.
+    /// [`Partition::tier`] follows once the leader has recorded the setting.
     pub(crate) fn is_tiering_enabled(&self) -> bool {
-        lock(&self.backup.fields).local_retention.is_some()
+        self.local_retention().is_some()
+    }
+
+    /// Whether the partition is tiered only until its replicas start at the same offset. See [`state::replica::TierExitStep`].
+    pub(crate) fn is_leaving_tier(&self) -> bool {
+        lock(&self.backup.fields).is_leaving_tier()
+    }
+
+    /// While the partition leaves tiered storage, the offset from which the local log has all tiered records and keeps them.
+    pub(crate) fn settled_local_start(&self) -> Option<i64> {
+        let tier = self.tier().filter(|_| self.is_leaving_tier())?;
+        let _eviction = self.backup.eviction.try_lock().ok()?;
+        let is_settled = self.log_end_offset() >= tier.end_offset && !self.has_unsaved_log_start();
+        is_settled.then(|| self.log().log_start_offset())
+    }
+
+    /// Whether this log lacks records because it dates from when the partition was tiered, as a restored copy may. Only the
+    /// first call counts, because a follower whose disk is nearly full also deletes records by itself.
+    pub(crate) fn has_evicted_too_much(&self, leader_log_start: i64) -> bool {
+        let mut fields = lock(&self.backup.fields);
+        let Some(evicted_below) = fields.evicted_below.filter(|_| fields.tier().is_none()) else { return false };
+        !std::mem::replace(&mut fields.has_compared_start, true)
+            && (leader_log_start + 1..=evicted_below).contains(&self.log().log_start_offset())
+    }
+
+    /// The offset below which records stay in tiered storage, so that replicas need not have them.
+    pub(crate) fn remote_end_offset(&self) -> i64 {
+        self.tier().filter(|_| !self.is_leaving_tier()).map_or(0, |tier| tier.end_offset)
     }
 
     /// Whether a replica's local log may start later than the partition. Otherwise the metadata has no log start offset.
     pub(in crate::partition) fn may_have_evicted(&self) -> bool {
         let fields = lock(&self.backup.fields);
-        fields.local_retention.is_some() && fields.has_used_bucket
+        fields.local_retention().is_some() && fields.has_used_bucket
     }
 
     /// The records in tiered storage, if the partition is tiered.
@@ -150,7 +205,7 @@ impl Partition {
 
     /// The offset below which a topic with `remote.storage.enable` may remove local segments.
     pub(in crate::partition) fn evictable_end_offset(&self) -> i64 {
-        let uploaded_offset = self.tier().map_or(0, |tier| tier.end_offset);
+        let uploaded_offset = self.remote_end_offset();
         self.tier_check().map_or(uploaded_offset, |check| check.next_offset.min(uploaded_offset))
     }
 
@@ -209,7 +264,7 @@ impl Partition {
     pub(in crate::partition) fn has_backup(&self) -> bool {
         // An excluded log counts until its slices are given up, because it could otherwise continue after a gap.
         let is_given_up = |fields: &Fields| {
-            fields.is_excluded && fields.uploaded.as_ref().is_none_or(|uploaded| uploaded.manifest.is_none())
+            fields.is_excluded() && fields.uploaded.as_ref().is_none_or(|uploaded| uploaded.manifest.is_none())
         };
         self.shared.remote.get().is_some_and(|remote| remote.is_writable())
             && self.is_backed_up()
@@ -228,9 +283,9 @@ impl Partition {
         if self.has_backup() { lock(&self.backup.fields).restorable_end_offset } else { i64::MAX }
     }
 
-    /// Set if the topic has `remote.storage.enable`.
+    /// Set if [tiering is enabled](Partition::is_tiering_enabled).
     pub(in crate::partition) fn local_retention(&self) -> Option<LocalRetention> {
-        lock(&self.backup.fields).local_retention
+        lock(&self.backup.fields).local_retention()
     }
 
     pub(crate) fn pause_compaction(self: &Arc<Self>) -> CompactionPause {
@@ -246,6 +301,10 @@ impl Partition {
         map_bytes: usize,
         throttler: &dyn Throttler,
     ) -> Result<Option<CompactionStats>, StorageError> {
+        // Tiered storage would still serve the values whose tombstones compaction removes.
+        if self.is_leaving_tier() {
+            return Ok(None);
+        }
         let mut limits = CompactionLimits::NONE;
         if self.has_backup() {
             let end_offset = self.last_stable_offset();

@@ -6,8 +6,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "segment-evicted-before-upload",
         file: "broker/src/partition/tiering/backup_state.rs",
-        find: "self.tier().map_or(0, |tier| tier.end_offset)",
-        replace: "self.tier().map_or(0, |_| i64::MAX)",
+        find: "let uploaded_offset = self.remote_end_offset();",
+        replace: "let uploaded_offset = self.tier().map_or(0, |_| i64::MAX);",
         package: "ottla",
         target: "backup",
         test: "faults::a_failing_bucket_is_reported_once_and_delays_nothing_else",

@@ -1,0 +1,118 @@
+//! Turning tiered storage off must keep every record that any replica has on its disk.
+
+use std::fs;
+
+use test_support::backup::{await_tiered_reads, broker_command, offset_at, run, run_with_input, try_run, wait_until};
+use test_support::broker_process::BrokerProcess;
+use test_support::fake_s3::{FakeS3, Mode};
+
+use crate::runbook::copy;
+use crate::test_cluster::TestCluster;
+
+const TURN_OFF: &str = "config set --topic events remote.storage.enable=false remote.log.delete.on.disable=true";
+const UNFINISHED: &str = "needs tiered storage until";
+
+/// Starts a cluster whose controller 1 has no replica of `events`. Only the bucket has the records `a` and `b`. Broker 4 has
+/// the rest, and brokers 2 and 3 have only `e`. Broker 2 leads.
+fn start(store: &FakeS3) -> (TestCluster, String) {
+    let nodes = TestCluster::prepared_with(4, |_| broker_command());
+    let voters = format!("controller.quorum.voters=1@{}:9093", nodes.host(1));
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let settings =
+        |id| vec![&*voters, &bucket, if id == 1 { "process.roles=broker,controller" } else { "process.roles=broker" }];
+    let nodes = nodes.add_nodes((1..=4).map(|id| (id, settings(id))).collect());
+    let address = nodes.up[&1].address.clone();
+    let configs = "--config remote.storage.enable=true --config local.retention.ms=1 --config min.insync.replicas=2";
+    run(&address, &format!("kafka-topics --create --topic events --replica-assignment 4 {configs}"));
+    run_with_input(&address, "produce events", "a\nb\n");
+    await_tiered_reads(&address, "events");
+    run(&address, "config set --topic events local.retention.ms=-2 segment.ms=1");
+    run_with_input(&address, "produce events", "c\nd\n");
+    run_with_input(&address, "produce events", "e\n");
+    wait_until("the closed segment is uploaded", || offset_at(&address, "events", "latest-tiered") >= Some(3));
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("plan.json");
+    fs::write(&file, r#"{"partitions":[{"topic":"events","partition":0,"replicas":[2,3,4]}]}"#).unwrap();
+    run(&address, &format!("kafka-reassign-partitions --execute --reassignment-json-file {}", file.display()));
+    await_in_sync(&address, 3);
+    run(&address, "kafka-leader-election --election-type preferred --all-topic-partitions");
+    assert!(offset_at(&address, "events", "earliest-local") >= Some(4));
+    (nodes, address)
+}
+
+fn await_in_sync(address: &str, count: usize) {
+    wait_until("the ISR has its size", || {
+        let description = run(address, "kafka-topics --describe --topic events");
+        description
+            .split_once("Isr: ")
+            .and_then(|(_, rest)| rest.split_whitespace().next())
+            .is_some_and(|isr| isr.split(',').count() == count)
+    });
+}
+
+fn await_exit(nodes: &TestCluster) {
+    let has_finished = |node: &BrokerProcess| node.log().contains("partition has left tiered storage");
+    wait_until("the partition has left tiered storage", || nodes.up.values().any(has_finished));
+}
+
+/// Restarts each replica, so that each leads once, and reads the topic meanwhile.
+fn assert_failovers_keep_records(nodes: &mut TestCluster, address: &str, records: &str) {
+    for stopped in [&[4][..], &[2, 4], &[3, 4]] {
+        await_in_sync(address, 3);
+        stopped.iter().for_each(|id| nodes.stop(*id));
+        assert_eq!(run(address, "consume events --exit-at-end"), records, "without {stopped:?}");
+        nodes.restart_all();
+    }
+}
+
+#[test]
+fn replicas_that_started_at_the_tiered_end_get_the_records_of_the_one_that_has_most() {
+    for mode in [Mode::Healthy, Mode::Down] {
+        let store = FakeS3::start(1);
+        let (mut nodes, address) = start(&store);
+        store.set_mode(mode);
+        run_with_input(&address, "produce events", "f\n");
+        run(&address, TURN_OFF);
+        await_exit(&nodes);
+        assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf");
+    }
+}
+
+#[test]
+fn partition_stays_tiered_while_a_replica_is_down_and_its_restore_point_is_whole() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    nodes.stop(4);
+    run(&address, &format!("{TURN_OFF} ottla.backup.exclude=true"));
+    assert_eq!(run(&address, "consume events --exit-at-end"), "a\nb\nc\nd\ne");
+    let report = try_run(&address, "doctor --read-only", "");
+    assert!(String::from_utf8_lossy(&report.stdout).contains(UNFINISHED), "{report:?}");
+    run(&address, "backup now");
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let restored = BrokerProcess::start_with_command(broker_command(), &[&bucket, "ottla.restore=latest"]);
+    assert_eq!(run(&restored.address, "consume events --exit-at-end"), "a\nb\nc\nd\ne");
+    drop(restored);
+    nodes.restart_all();
+    await_exit(&nodes);
+    assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne");
+}
+
+#[test]
+fn copy_of_a_replica_from_the_time_of_tiered_storage_is_fetched_again() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    run_with_input(&address, "produce events", "f\n");
+    nodes.stop(2);
+    let data_dir = nodes.data_dirs().remove(&2).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let backup = scratch.path().join("copy");
+    copy(&data_dir, &backup);
+    nodes.restart_all();
+    run(&address, TURN_OFF);
+    await_exit(&nodes);
+    nodes.stop(2);
+    copy(&backup, &data_dir);
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["replica repaired", "events-0"]);
+    assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf");
+}
