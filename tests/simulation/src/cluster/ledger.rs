@@ -56,6 +56,8 @@ struct Log {
     deleted_below: i64,
     /// The offset of the last deletion for which each node was in sync.
     saved_starts: BTreeMap<i32, i64>,
+    /// The records that were deletable before an unclean election. If they return, a replica may repeat their deletion.
+    once_deletable: BTreeSet<RecordId>,
 }
 
 pub(super) struct Ledger {
@@ -70,6 +72,8 @@ pub(super) struct Ledger {
     /// The values of one setting of one topic.
     pub(super) settings: Commits,
     pub(super) queue: Queue,
+    /// A topic that may lose any of its oldest records for now, because its tiered storage has been turned off.
+    pub(super) unsettled_topic: Option<&'static str>,
 }
 
 /// The writes of one value.
@@ -92,8 +96,8 @@ pub(super) struct Queue {
 
 impl Ledger {
     pub(super) fn new(policy: fn(&str) -> Policy) -> Ledger {
-        let (sent, offsets, logs, transactions, commits, settings, queue) = Default::default();
-        Ledger { policy, sent, offsets, logs, transactions, commits, settings, queue }
+        let (sent, offsets, logs, transactions, commits, settings, queue, unsettled_topic) = Default::default();
+        Ledger { policy, sent, offsets, logs, transactions, commits, settings, queue, unsettled_topic }
     }
 
     pub(super) fn add_partitions(&mut self, topic: &str, count: i32) {
@@ -122,7 +126,14 @@ impl Ledger {
     }
 
     pub(super) fn may_be_deleted(&self, partition: &TopicPartition, offset: i64) -> bool {
-        offset < self.logs[partition].deletable_below
+        offset < self.deletable_below(partition)
+    }
+
+    fn deletable_below(&self, partition: &TopicPartition) -> i64 {
+        match self.unsettled_topic == Some(&partition.topic) {
+            true => i64::MAX,
+            false => self.logs.get(partition).map_or(0, |log| log.deletable_below),
+        }
     }
 
     pub(super) fn committed(&self, topic: &str) -> Vec<RecordId> {
@@ -143,7 +154,7 @@ impl Ledger {
         let partition = self.sent[id].partition.clone();
         let (known_offset, _) = *self.offsets.entry(id).or_insert((offset, now));
         // A new replica cannot recognize the retry of a record that is already deleted.
-        let may_repeat = self.is_expired(id, now) || known_offset.min(offset) < self.log(&partition).deletable_below;
+        let may_repeat = self.is_expired(id, now) || self.may_be_deleted(&partition, known_offset.min(offset));
         match *self.log(&partition).committed.entry(offset).or_insert(id) {
             other if other != id => Err(format!("{partition} had record {other} at offset {offset}, and now has {id}")),
             _ if known_offset != offset && !may_repeat => {
@@ -204,7 +215,9 @@ impl Ledger {
     /// Notes an unclean election whose winner ends at `end_offset`. Reads show what it has, and later offsets are used again.
     pub(super) fn give_up_records(&mut self, partition: &TopicPartition, end_offset: i64) {
         let log = self.log(partition);
-        *log = Log { deletable_below: log.deletable_below.min(end_offset), ..Log::default() };
+        let mut once_deletable = std::mem::take(&mut log.once_deletable);
+        once_deletable.extend(log.committed.range(..log.deletable_below).map(|(_, id)| *id));
+        *log = Log { deletable_below: log.deletable_below.min(end_offset), once_deletable, ..Log::default() };
     }
 
     /// Checks a read from the cluster, and learns from it.
@@ -239,8 +252,8 @@ impl Ledger {
     /// Checks that something allowed the removal of each record below a log start offset.
     pub(super) fn check_start(&self, partition: &TopicPartition, start_offset: i64, now: Duration) -> Checked {
         let log = &self.logs[partition];
-        let mut removed = log.committed.range(log.deletable_below.min(start_offset)..start_offset);
-        match removed.find(|(_, id)| !self.is_expired(**id, now)) {
+        let mut removed = log.committed.range(self.deletable_below(partition).min(start_offset)..start_offset);
+        match removed.find(|(_, id)| !self.is_expired(**id, now) && !log.once_deletable.contains(*id)) {
             Some((offset, _)) => Err(format!("{partition} starts at {start_offset}, but offset {offset} must be kept")),
             None => Ok(()),
         }

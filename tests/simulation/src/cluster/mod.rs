@@ -26,6 +26,7 @@ mod outage;
 mod plan;
 mod producer_state;
 mod recovery;
+mod tiering_switch;
 mod unclean_elections;
 mod upgrade;
 mod world;

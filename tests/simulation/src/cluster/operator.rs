@@ -11,7 +11,7 @@ use protocol::messages::alter_replica_log_dirs::{
 use super::clients::{DEAD_LETTERS, SHARE_GROUP, queue, visitor};
 use super::plan::{EXPIRING, PLAIN, QUEUE, QUIET, TIERED, TRANSACTIONAL};
 use super::world::{World, ensure};
-use super::{drill, mirror};
+use super::{drill, mirror, tiering_switch};
 
 const NODE_COUNT_MAX: u8 = 6;
 const PARTITION_COUNT_MAX: i32 = 5;
@@ -35,6 +35,7 @@ pub(super) enum Action {
     Remove,
     BackUp,
     RestoreTopic,
+    SwitchTiering,
     FinalizeUpgrade,
     PauseMirror,
     Promote,
@@ -55,6 +56,7 @@ impl Action {
         Action::Join,
         Action::Remove,
         Action::RestoreTopic,
+        Action::SwitchTiering,
     ];
     pub(super) const ON_MIRROR: &[Action] = &[Action::PauseMirror, Action::Promote, Action::FailOver];
 }
@@ -174,6 +176,7 @@ pub(super) async fn act_once(world: &World) -> Option<()> {
             note_restore_point(world, &output, requested_at);
         }
         Action::RestoreTopic => drill::restore_topic(world, topic).await?,
+        Action::SwitchTiering => tiering_switch::switch(world).await?,
         Action::FinalizeUpgrade => {
             drop(run("kafka-features upgrade --feature ottla.metadata.version=4".to_owned()).await)
         }

@@ -86,6 +86,7 @@ impl Plan {
             Action::Remove | Action::Drain => node_count >= 3,
             Action::MoveBetweenDirs => has_two_dirs,
             Action::RestoreTopic => has_bucket && !loses_objects,
+            Action::SwitchTiering => topics.contains(&TIERED) && !loses_objects,
             _ => true,
         });
         // It destroys records, so it has the most to get wrong.

@@ -14,7 +14,7 @@ use super::node::Node;
 use super::operator::{check_setting, insist};
 use super::plan::{QUEUE, TIERED};
 use super::world::{World, ensure};
-use super::{drill, mirror, producer_state};
+use super::{drill, mirror, producer_state, tiering_switch};
 
 pub(super) const HEALING_TIMEOUT: Duration = Duration::from_secs(300);
 /// Why the controller elects no lagging replica, even if that happens to have all records.
@@ -46,6 +46,10 @@ pub(super) async fn heal_and_check(world: &World) {
     for node in world.nodes().iter().filter(|node| node.is_leaving.get()) {
         insist(world, &format!("cluster remove {} --if-present", node.id), HEALING_TIMEOUT).await;
         node.retire();
+        await_health(world).await;
+    }
+    if world.ledger().unsettled_topic.is_some() {
+        tiering_switch::settle(world).await;
         await_health(world).await;
     }
     // Brokers look for lost objects when they restart, and a full backup replaces all objects.

@@ -241,4 +241,10 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
         find: "        ids.sort_unstable();\n",
         replace: "        ids.sort_unstable();\n        let has_returned = |entry: &ReplicaLoss| entry.loss == Loss::Everything && entry.in_sync_copy.is_some() && !ids.contains(&entry.broker_id);\n        if !ids.is_empty() && self.losses.iter().any(has_returned) && MUTATED {\n            ids.clear();\n        }\n",
     },
+    SimulatedMutant {
+        name: "tier-left-at-once",
+        file: "broker/src/partition/tiering/backup_state.rs",
+        find: "is_some_and(|uploaded| uploaded.is_tiered)\n",
+        replace: "is_some_and(|uploaded| uploaded.is_tiered && !MUTATED)\n",
+    },
 ];
