@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
-use test_support::backup::{assert_fails, run};
+use test_support::backup::{assert_fails, offset_at, run, wait_until};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
 use test_support::http_client::get;
@@ -300,4 +300,25 @@ async fn deletion_up_to_its_log_end_frees_a_full_follower_of_a_later_leader() {
     nodes.until_partitions(3, TOPIC, |partitions| partitions[0].isr == [3]).await;
     run(&nodes.up[&3].address, &format!("topic purge {TOPIC} --partition 0 --before {end}"));
     nodes.until_partitions(3, TOPIC, |partitions| partitions[0].isr.contains(&SMALL_DISK_NODE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_frees_a_partition_that_leaves_tiered_storage_without_its_bucket_and_a_replica() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("ottla.bucket=file://{}/bucket", bucket.path().display());
+    let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &[&url]);
+    let address = nodes.up[&SMALL_DISK_NODE].address.clone();
+    create_partition(&nodes, &[SMALL_DISK_NODE, 1, 3]).await;
+    run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=true segment.bytes=1048576"));
+    run(&address, "backup now");
+    nodes.stop(3);
+    std::fs::rename(bucket.path().join("bucket"), bucket.path().join("away")).unwrap();
+    std::fs::write(bucket.path().join("bucket"), "").unwrap();
+    // Less than an eighth of the disk stays free.
+    produce(&nodes, 86).await;
+    let settings = "remote.storage.enable=false remote.log.delete.on.disable=true retention.ms=1";
+    run(&address, &format!("config set --topic {TOPIC} {settings}"));
+    nodes.up[&SMALL_DISK_NODE].await_line(&["deleted expired records", "the disk is nearly full"]);
+    wait_until("the records expire", || offset_at(&address, TOPIC, "earliest") == Some(86));
+    produce(&nodes, 10).await;
 }

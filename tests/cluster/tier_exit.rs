@@ -10,6 +10,7 @@ use crate::runbook::copy;
 use crate::test_cluster::TestCluster;
 
 const TURN_OFF: &str = "config set --topic events remote.storage.enable=false remote.log.delete.on.disable=true";
+const FINISHED: &str = "partition has left tiered storage";
 const UNFINISHED: &str = "needs tiered storage until";
 
 /// Starts a cluster whose controller 1 has no replica of `events`. Only the bucket has the records `a` and `b`. Broker 4 has
@@ -30,14 +31,19 @@ fn start(store: &FakeS3) -> (TestCluster, String) {
     run_with_input(&address, "produce events", "c\nd\n");
     run_with_input(&address, "produce events", "e\n");
     wait_until("the closed segment is uploaded", || offset_at(&address, "events", "latest-tiered") >= Some(3));
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("plan.json");
-    fs::write(&file, r#"{"partitions":[{"topic":"events","partition":0,"replicas":[2,3,4]}]}"#).unwrap();
-    run(&address, &format!("kafka-reassign-partitions --execute --reassignment-json-file {}", file.display()));
-    await_in_sync(&address, 3);
+    reassign(&address, &[2, 3, 4]);
     run(&address, "kafka-leader-election --election-type preferred --all-topic-partitions");
     assert!(offset_at(&address, "events", "earliest-local") >= Some(4));
     (nodes, address)
+}
+
+fn reassign(address: &str, replicas: &[i32]) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("plan.json");
+    fs::write(&file, format!(r#"{{"partitions":[{{"topic":"events","partition":0,"replicas":{replicas:?}}}]}}"#))
+        .unwrap();
+    run(address, &format!("kafka-reassign-partitions --execute --reassignment-json-file {}", file.display()));
+    await_in_sync(address, replicas.len());
 }
 
 fn await_in_sync(address: &str, count: usize) {
@@ -50,9 +56,8 @@ fn await_in_sync(address: &str, count: usize) {
     });
 }
 
-fn await_exit(nodes: &TestCluster) {
-    let has_finished = |node: &BrokerProcess| node.log().contains("partition has left tiered storage");
-    wait_until("the partition has left tiered storage", || nodes.up.values().any(has_finished));
+fn await_line(nodes: &TestCluster, text: &str) {
+    wait_until(&format!("a broker logs: {text}"), || nodes.up.values().any(|node| node.log().contains(text)));
 }
 
 /// Restarts each replica, so that each leads once, and reads the topic meanwhile.
@@ -73,7 +78,7 @@ fn replicas_that_started_at_the_tiered_end_get_the_records_of_the_one_that_has_m
         store.set_mode(mode);
         run_with_input(&address, "produce events", "f\n");
         run(&address, TURN_OFF);
-        await_exit(&nodes);
+        await_line(&nodes, FINISHED);
         assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf");
     }
 }
@@ -93,7 +98,7 @@ fn partition_stays_tiered_while_a_replica_is_down_and_its_restore_point_is_whole
     assert_eq!(run(&restored.address, "consume events --exit-at-end"), "a\nb\nc\nd\ne");
     drop(restored);
     nodes.restart_all();
-    await_exit(&nodes);
+    await_line(&nodes, FINISHED);
     assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne");
 }
 
@@ -109,10 +114,29 @@ fn copy_of_a_replica_from_the_time_of_tiered_storage_is_fetched_again() {
     copy(&data_dir, &backup);
     nodes.restart_all();
     run(&address, TURN_OFF);
-    await_exit(&nodes);
+    await_line(&nodes, FINISHED);
     nodes.stop(2);
     copy(&backup, &data_dir);
     nodes.restart_all();
     nodes.up[&2].await_line(&["replica repaired", "events-0"]);
     assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf");
+}
+
+#[test]
+fn records_stay_in_the_bucket_if_their_last_replica_is_reassigned_meanwhile() {
+    for replicas in [&[2, 3][..], &[2]] {
+        let store = FakeS3::start(1);
+        let (nodes, address) = start(&store);
+        // No replica can be spared to fetch the records.
+        run(&address, &format!("{TURN_OFF} min.insync.replicas=3"));
+        await_line(&nodes, "partition stays in tiered storage");
+        reassign(&address, replicas);
+        run(&address, "config set --topic events min.insync.replicas=1");
+        run_with_input(&address, "produce events", "f\n");
+        run(&address, "backup now");
+        assert_eq!(run(&address, "consume events --exit-at-end"), "c\nd\ne\nf", "{replicas:?}");
+        run(&address, "topic purge events --partition 0 --before 5");
+        await_line(&nodes, FINISHED);
+        assert_eq!(run(&address, "consume events --exit-at-end"), "f");
+    }
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use protocol::ErrorCode;
 use protocol::messages::local_starts::{LocalStartsPartition, LocalStartsRequest};
-use state::cluster::{BackupChange, BackupCommit, Command, Image, MetadataVersion, PartitionState};
+use state::cluster::{BackupChange, BackupCommit, Command, Image, MetadataVersion, PartitionBackup, PartitionState};
 use state::replica::{LeaderResponse, TierExitStep};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
-use tracing::{debug, info};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, info, warn};
 
 use crate::cluster::Cluster;
 use crate::disk_pool::{self, WriterClass};
@@ -19,28 +19,24 @@ use crate::partition::{FetchedPartition, LeadershipTransfer, Partition, Partitio
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const LACKS_RECORDS: &str = "lacks records that will no longer be in tiered storage";
 
-/// A local replica that leaves tiered storage, and whose ISR is full.
+/// A local replica that leaves tiered storage, and its metadata.
 struct Leaving<'image> {
+    cluster: &'image Arc<Cluster>,
     partition: Arc<Partition>,
     state: &'image PartitionState,
+    generation: &'image str,
+    tier: &'image PartitionBackup,
 }
 
 /// Runs until `stop` changes. Sleeps while no partition leaves tiered storage.
 pub(super) async fn run_tier_exits(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut images = cluster.applied_images();
+    let (mut images, mut next_warning) = (cluster.applied_images(), Instant::now());
     loop {
         images.mark_unchanged();
-        let image = cluster.image();
-        let tiered = image.partition_backups().filter(|(_, backup)| backup.is_tiered);
-        let open = tiered.filter_map(|(id, _)| cluster.partitions().get_open(id.topic_id, id.partition));
-        let leaving: Vec<_> = open.filter(|partition| partition.is_leaving_tier()).collect();
-        let is_idle = leaving.is_empty();
-        if image.metadata_version() >= MetadataVersion::V4 {
-            advance_all(&cluster, &image, leaving).await;
-        }
-        drop(image);
+        let is_idle = !advance_all(&cluster, &mut next_warning).await;
         let pause = async {
             if is_idle {
                 images.changed().await?;
@@ -64,26 +60,42 @@ pub(super) fn refetch_if_evicted(cluster: &Cluster, FetchedPartition { partition
     }
 }
 
-async fn advance_all(cluster: &Arc<Cluster>, image: &Image, partitions: Vec<Arc<Partition>>) {
-    let with_full_isr = |partition: Arc<Partition>| {
-        let (topic_id, index) = partition.key();
-        let state = image.topic_by_id(topic_id)?.partition(index)?;
-        (state.isr.len() == state.replicas.len()).then_some(Leaving { partition, state })
-    };
-    let leaving: Vec<_> = partitions.into_iter().filter_map(with_full_isr).collect();
-    let known = collect_starts(cluster, image, &leaving).await;
-    for one in leaving {
-        let Leaving { partition, state } = &one;
+/// Takes a step for each partition that leaves tiered storage. Returns whether there are any.
+async fn advance_all(cluster: &Arc<Cluster>, next_warning: &mut Instant) -> bool {
+    let image = cluster.image();
+    let tiered = image.partition_backups().filter(|(_, tier)| tier.is_tiered);
+    let leaving = tiered.filter_map(|(id, tier)| {
+        let partition = cluster.partitions().get_open(id.topic_id, id.partition).filter(|it| it.is_leaving_tier())?;
+        let state = image.topic_by_id(id.topic_id)?.partition(id.partition)?;
+        Some(Leaving { cluster, partition, state, generation: &image.backup()?.generation, tier })
+    });
+    let leaving: Vec<_> = leaving.collect();
+    let known = collect_starts(cluster, &image, &leaving).await;
+    let may_warn = Instant::now() >= *next_warning;
+    for one @ Leaving { partition, state, tier, .. } in &leaving {
         let start_of = |id: &i32| Some((*id, *known.get(&(partition.key(), *id))?));
-        let starts: Option<Vec<_>> = state.replicas.iter().map(start_of).collect();
-        let (Some(starts), Some(tier)) = (starts, image.partition_backup(partition.id())) else { continue };
-        let min_isr = state.min_isr(image.min_insync_replicas(partition.topic()));
-        if let Some(step) = TierExitStep::next(&starts, state.leader, tier.start_offset, min_isr)
-            && let Err(error) = take_step(cluster, image, &one, step).await
-        {
-            debug!(%partition, %error, "failed to advance the end of tiered storage; retrying");
+        let starts: Vec<_> = state.replicas.iter().filter_map(start_of).collect();
+        let next = TierExitStep::next(state, &starts, tier.start_offset, image.min_insync_replicas(partition.topic()));
+        let result = match (one.overdue_end_offset().await, next) {
+            (Some(offset), _) => one.expire_below(offset).await,
+            (None, Some(TierExitStep::AwaitDeletionBelow(offset))) if may_warn && one.is_leader() => {
+                *next_warning = Instant::now() + WARNING_INTERVAL;
+                warn!(
+                    %partition, offset,
+                    "partition stays in tiered storage: no replica has its oldest records on disk any more, or \
+                     min.insync.replicas spares no replica to fetch them; to give them up, run `ottla topic purge` with \
+                     this offset as --before"
+                );
+                Ok(())
+            }
+            (None, Some(step)) => one.take_step(step).await,
+            (None, None) => Ok(()),
+        };
+        if let Err(error) = result {
+            debug!(%partition, %error, "failed to take the next step out of tiered storage; retrying");
         }
     }
+    !leaving.is_empty()
 }
 
 /// The local log start offsets by partition and broker, with one request to each.
@@ -93,10 +105,10 @@ async fn collect_starts(
     leaving: &[Leaving<'_>],
 ) -> HashMap<(PartitionKey, i32), i64> {
     let (mut by_broker, mut starts) = (BTreeMap::<i32, Vec<PartitionKey>>::new(), HashMap::new());
-    for Leaving { partition, state } in leaving {
-        let Some(own_start) = partition.settled_local_start() else { continue };
-        starts.insert((partition.key(), cluster.node_id()), own_start);
-        for id in state.replicas.iter().filter(|id| **id != cluster.node_id()) {
+    // An earlier release knows neither the request nor the commands.
+    for Leaving { partition, state, .. } in leaving.iter().filter(|_| image.metadata_version() >= MetadataVersion::V4) {
+        starts.extend(partition.settled_local_start().map(|start| ((partition.key(), cluster.node_id()), start)));
+        for id in state.replicas.iter().filter(|id| **id != cluster.node_id() && image.is_active(**id)) {
             by_broker.entry(*id).or_default().push(partition.key());
         }
     }
@@ -112,57 +124,77 @@ async fn collect_starts(
     starts
 }
 
-async fn take_step(
-    cluster: &Arc<Cluster>,
-    image: &Image,
-    Leaving { partition, state }: &Leaving<'_>,
-    step: TierExitStep,
-) -> Result<(), ErrorCode> {
-    let (id, leader_epoch) = (partition.id(), state.leader_epoch);
-    let (Some(backup), Some(tier)) = (image.backup(), image.partition_backup(id)) else { return Ok(()) };
-    match step {
-        TierExitStep::Refetch(broker) if broker == cluster.node_id() => {
-            cluster.partitions().request_refetch(partition, LACKS_RECORDS);
-        }
-        TierExitStep::Refetch(_) => {}
-        _ if state.leader != cluster.node_id() => {}
-        TierExitStep::TransferTo(successor) => {
-            let transfer = LeadershipTransfer::start(vec![Arc::clone(partition)]).await;
-            let _transfer = transfer.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
-            let command = Command::TransferLeadership { partition: id, leader_epoch, successor };
-            cluster.propose_single(command).await.map_err(|error| error.error)?;
-        }
-        TierExitStep::DeleteBelow(offset) => {
-            if offset > tier.start_offset {
-                let change = BackupChange::AdvanceStart { partition: id, leader_epoch, offset, position: 0 };
-                cluster.change_backup(change).await.map_err(|error| error.error)?;
-                info!(%partition, offset, "deleted the records that were only in tiered storage");
+impl Leaving<'_> {
+    fn is_leader(&self) -> bool {
+        self.state.leader == self.cluster.node_id()
+    }
+
+    async fn take_step(&self, step: TierExitStep) -> Result<(), ErrorCode> {
+        let Leaving { cluster, partition, tier, .. } = self;
+        let (id, leader_epoch) = (partition.id(), self.state.leader_epoch);
+        match step {
+            TierExitStep::Refetch(broker) if broker == cluster.node_id() => {
+                cluster.partitions().request_refetch(partition, LACKS_RECORDS);
+                Ok(())
             }
-            delete_locally(partition, offset).await?;
-        }
-        TierExitStep::Finish => {
-            // From now on only the log's own checkpoint has its start.
-            delete_locally(partition, tier.start_offset).await?;
-            let commit = BackupCommit {
-                partition: id,
-                leader_epoch,
-                generation: backup.generation.clone(),
-                previous_revision: tier.revision,
-                previous_manifest: tier.manifest.clone(),
-                backup: tier.next_revision(tier.start_offset),
-            };
-            cluster.change_backup(BackupChange::Commit(Box::new(commit))).await.map_err(|error| error.error)?;
-            info!(%partition, log_start = tier.start_offset, "partition has left tiered storage");
+            TierExitStep::Refetch(_) | TierExitStep::AwaitDeletionBelow(_) => Ok(()),
+            _ if !self.is_leader() => Ok(()),
+            TierExitStep::KeepFrom(offset) => {
+                self.propose(BackupChange::KeepFrom { partition: id, leader_epoch, offset }).await?;
+                info!(%partition, offset, "partition leaves tiered storage, and keeps the records from this offset on");
+                Ok(())
+            }
+            TierExitStep::DeleteBelow(offset) => self.delete_below(offset).await,
+            TierExitStep::TransferTo(successor) => {
+                let transfer = LeadershipTransfer::start(vec![Arc::clone(partition)]).await;
+                let _transfer = transfer.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+                let command = Command::TransferLeadership { partition: id, leader_epoch, successor };
+                cluster.propose_single(command).await.map_err(|error| error.error)
+            }
+            TierExitStep::Finish => {
+                // From now on, only the log's own checkpoint has its start.
+                self.delete_below(tier.start_offset).await?;
+                let commit = BackupCommit {
+                    partition: id,
+                    leader_epoch,
+                    generation: self.generation.to_owned(),
+                    previous_revision: tier.revision,
+                    previous_manifest: tier.manifest.clone(),
+                    backup: tier.next_revision(tier.start_offset),
+                };
+                self.propose(BackupChange::Commit(Box::new(commit))).await?;
+                info!(%partition, log_start = tier.start_offset, "partition has left tiered storage");
+                Ok(())
+            }
         }
     }
-    Ok(())
-}
 
-async fn delete_locally(partition: &Arc<Partition>, offset: i64) -> Result<(), ErrorCode> {
-    let partition = Arc::clone(partition);
-    let delete = move || partition.delete_records_durably(offset, Trim::TieredStart);
-    match disk_pool::run(WriterClass::Administrators, delete).await {
-        Ok(Ok(())) => Ok(()),
-        _ => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+    /// Tiered retention needs the bucket. Without it, a full disk would keep the ISR from filling, and so stay full.
+    async fn overdue_end_offset(&self) -> Option<i64> {
+        let partition = self.is_leader().then(|| Arc::clone(&self.partition))?;
+        disk_pool::run(WriterClass::Administrators, move || partition.overdue_end_offset()).await.ok()?
+    }
+
+    async fn expire_below(&self, offset: i64) -> Result<(), ErrorCode> {
+        self.delete_below(offset).await?;
+        warn!(partition = %self.partition, offset, "deleted expired records that may be missing from the backup: the disk is nearly full; run `ottla doctor` to check the backup, or expand the volume");
+        Ok(())
+    }
+
+    async fn delete_below(&self, offset: i64) -> Result<(), ErrorCode> {
+        let (partition, leader_epoch) = (Arc::clone(&self.partition), self.state.leader_epoch);
+        if offset > self.tier.start_offset {
+            self.propose(BackupChange::AdvanceStart { partition: partition.id(), leader_epoch, offset, position: 0 })
+                .await?;
+        }
+        let delete = move || partition.delete_records_durably(offset, Trim::TieredStart);
+        match disk_pool::run(WriterClass::Administrators, delete).await {
+            Ok(Ok(())) => Ok(()),
+            _ => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+        }
+    }
+
+    async fn propose(&self, change: BackupChange) -> Result<(), ErrorCode> {
+        self.cluster.change_backup(change).await.map_err(|error| error.error)
     }
 }

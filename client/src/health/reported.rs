@@ -51,8 +51,10 @@ pub fn hanging_transactions(broker_id: i32, count: usize, names: &[String]) -> F
 pub fn unfinished_tier_exits(broker_id: i32, count: usize, names: &[String]) -> Finding {
     let what =
         describe_logs(broker_id, "needs tiered storage until all replicas have the same records in", count, names);
-    let remedy = "keep the bucket and wait; the replicas must all be in sync and be more than min.insync.replicas, and any \
-                  upgrade must be finalized";
+    let remedy = format!(
+        "keep the bucket, bring all replicas in sync and finalize any upgrade; if it lasts, follow the warning in the log of \
+         broker {broker_id}"
+    );
     Finding::warn(LOGS_CHECK, what, remedy)
 }
 

@@ -25,6 +25,8 @@ pub enum BackupChange {
     Commit(Box<BackupCommit>),
     /// Drops a partition's uploaded records below `offset`, unless `leader_epoch` is stale.
     AdvanceStart { partition: PartitionId, leader_epoch: i32, offset: i64, position: u64 },
+    /// Lowers [`super::PartitionState::kept_from`], unless `leader_epoch` is stale. Requires [`super::MetadataVersion::V4`].
+    KeepFrom { partition: PartitionId, leader_epoch: i32, offset: i64 },
     /// Has the logs of these topics uploaded again. Tiered partitions are left unchanged.
     Invalidate(#[serde(with = "serde_adapters::uuids")] Vec<Uuid>),
     /// Imports metadata from the restore point, if exactly `first_record` records have been imported so far.

@@ -16,8 +16,6 @@ use super::snapshot::Record;
 use super::topic_types::PartitionId;
 use super::topics::unknown_topic_id;
 
-const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
-
 impl Image {
     /// The state of the backup, or `None` if the cluster has never used a bucket.
     pub fn backup(&self) -> Option<&ClusterBackup> {
@@ -105,6 +103,12 @@ impl Image {
                 let mut backup = self.backup_for_leader(*partition, *leader_epoch)?;
                 backup.advance_start(*offset, *position);
                 self.partition_backups.insert(*partition, Arc::new(backup));
+            }
+            BackupChange::KeepFrom { partition, leader_epoch, offset } => {
+                if !self.backup_for_leader(*partition, *leader_epoch)?.is_tiered {
+                    return Err(concurrent_change());
+                }
+                self.keep_from(*partition, *offset)?;
             }
             BackupChange::Invalidate(topic_ids) => {
                 topic_ids.iter().for_each(|id| self.invalidate_backup(*id));
@@ -204,21 +208,6 @@ impl Image {
         Ok(())
     }
 
-    /// Fails if tiered storage has been enabled again since the leader's decision, because replicas then evict again.
-    fn leave_tier(&mut self, id: PartitionId, tiered_end: i64) -> Result<(), ApiError> {
-        let configs = self.topic_by_id(id.topic_id).and_then(|topic| self.topic_configs(&topic.name));
-        let setting = configs.and_then(|configs| configs.get(REMOTE_STORAGE_ENABLE));
-        if setting.is_some_and(|text| text.trim().eq_ignore_ascii_case("true")) {
-            return Err(concurrent_change());
-        }
-        let record = |_: &Image, _, partition: &mut PartitionState, _: &PartitionId| {
-            partition.evicted_below = partition.evicted_below.max(Some(tiered_end));
-            partition.partition_epoch += 1;
-            Ok(())
-        };
-        self.update_each_partition(&[id], |id| *id, record).into_iter().collect()
-    }
-
     fn invalidate_backup(&mut self, topic_id: Uuid) {
         for partition in 0..self.topic_by_id(topic_id).map_or(0, |topic| topic.partition_count()) {
             let id = PartitionId { topic_id, partition };
@@ -277,6 +266,6 @@ impl Record {
     }
 }
 
-fn concurrent_change() -> ApiError {
+pub(super) fn concurrent_change() -> ApiError {
     ApiError::new(ErrorCode::INVALID_UPDATE_VERSION, "The state of the backup was changed concurrently.")
 }

@@ -46,6 +46,7 @@ impl Image {
             self.configs.insert(alteration.resource.clone(), Arc::new(configs));
         }
         self.reelect_after_config_change(&alteration.resource);
+        self.cancel_tier_exits(&alteration.resource);
         Ok(())
     }
 

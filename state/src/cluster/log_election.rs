@@ -115,6 +115,12 @@ impl PartitionState {
             || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
     }
 
+    /// Whether the log may be a copy from before the partition left tiered storage, whose start is then no deletion.
+    fn may_predate_tier_exit(&self, report: &LogReport) -> bool {
+        self.log_election.loss_of(report.broker_id) > Some(Loss::Unflushed)
+            && Some(report.log.start) <= self.evicted_below
+    }
+
     /// Whether `report` has records that the last unclean election gave up, in place of those that `other` has kept. Its epoch
     /// can be the higher one, if nothing has been written since.
     fn contradicts_kept_log(&self, report: &LogReport, other: &LogReport) -> bool {
@@ -172,7 +178,9 @@ impl Image {
             // A replica may have lost more than records, such as the producers of tiered batches.
             let is_intact = self.metadata_version >= MetadataVersion::V4
                 && partition.log_election.loss_of(report.broker_id).is_none();
-            (partition.end_without_uncommitted(&report.log), report.log.end_position(), is_intact, Reverse(preference))
+            let evicted_below = if partition.may_predate_tier_exit(report) { report.log.start } else { 0 };
+            let ends = (partition.end_without_uncommitted(&report.log), report.log.end_position());
+            (ends, is_intact, Reverse(evicted_below), Reverse(preference))
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
         // Without a trusted replica, the candidates that have lost at most their unflushed records take its place.
@@ -215,7 +223,9 @@ impl Image {
     /// in sync and that of `report` was not.
     fn has_missed_deletion(&self, partition: &PartitionState, report: &LogReport) -> bool {
         let is_electable = |report: &LogReport| partition.electable_replicas().any(|id| id == report.broker_id);
-        let has_deleted = |other: &&LogReport| other.log.start > report.log.start && !other.log.is_tiered;
+        let has_deleted = |other: &&LogReport| {
+            other.log.start > report.log.start && !other.log.is_tiered && !partition.may_predate_tier_exit(other)
+        };
         let later = || self.active_reports(partition).filter(has_deleted);
         self.metadata_version >= MetadataVersion::V4
             && (later().count() >= 2 || !is_electable(report) && later().any(is_electable))

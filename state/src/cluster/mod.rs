@@ -47,6 +47,7 @@ mod scram_credential;
 mod scram_store;
 mod serde_adapters;
 mod snapshot;
+mod tier_exit;
 mod token_store;
 mod topic_name;
 mod topic_types;

@@ -43,6 +43,10 @@ pub struct PartitionState {
     /// it below its high watermark. Recorded only in metadata version 2 and later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean_epoch: Option<i32>,
+    /// While the partition leaves tiered storage, the lowest offset that a replica has had on disk. The records from there on
+    /// are kept, even if that replica is lost. Recorded from metadata version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_from: Option<i64>,
     /// Where tiered storage ended when it was last disabled. An older copy of a replica may have evicted the records below
     /// this offset. Recorded from metadata version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,6 +72,7 @@ impl PartitionState {
             removing: Vec::new(),
             is_recovering: false,
             unclean_epoch: None,
+            kept_from: None,
             evicted_below: None,
             log_election: LogElection::default(),
         }

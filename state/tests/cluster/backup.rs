@@ -62,12 +62,14 @@ fn partition_stays_tiered_if_the_setting_is_enabled_again_before_its_leader_has_
     let tiered = PartitionBackup { is_tiered: true, ..upload().backup };
     assert!(change(&mut image, BackupChange::Commit(Box::new(BackupCommit { backup: tiered.clone(), ..upload() }))));
     let exit = BackupCommit { backup: tiered.next_revision(0), previous_manifest: tiered.manifest, ..upload() };
+    assert!(change(&mut image, BackupChange::KeepFrom { partition: PARTITION, leader_epoch: 0, offset: 0 }));
     for (is_enabled, evicted_below) in [(true, None), (false, Some(10))] {
         let setting = ConfigChange::Replace([("remote.storage.enable".into(), is_enabled.to_string())].into());
         let resource = ConfigResource::Topic("t".into());
         image.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource, change: setting }]));
         assert_eq!(change(&mut image, BackupChange::Commit(Box::new(exit.clone()))), !is_enabled);
-        assert_eq!(image.topic("t").unwrap().partitions[0].evicted_below, evicted_below);
+        let state = &image.topic("t").unwrap().partitions[0];
+        assert_eq!((state.kept_from, state.evicted_below), (None, evicted_below));
     }
 }
 

@@ -33,10 +33,9 @@ impl Partition {
 
     /// Applies the topic's retention to the records below `end_offset`. Blocks on the disk.
     pub(super) fn apply_retention_below(&self, end_offset: i64) -> Result<usize, StorageError> {
-        let (topic, expiry_ms) = (self.log().config(), self.expire_producers());
-        let (age_ms, retention_bytes) = self.agreed_retention(&topic);
-        let (may_delete, retention_ms) = (|| self.log().config().delete && self.is_leader(), expiry_ms.and(age_ms));
-        let config = LogConfig { delete: may_delete(), retention_ms, retention_bytes, ..LogConfig::clone(&topic) };
+        let expiry_ms = self.expire_producers();
+        let config = self.retention_config(expiry_ms);
+        let may_delete = || self.log().config().delete && self.is_leader();
         let (limit, trim) = (|| if may_delete() { end_offset } else { 0 }, Trim::Retention { kept_from: end_offset });
         let segments = self.trim_expired(&config, limit, expiry_ms.unwrap_or_else(wall_ms), trim);
         // The log start offset may have moved even after a failure.
@@ -44,6 +43,25 @@ impl Partition {
             self.feeds.notify(self.key());
         }
         segments
+    }
+
+    /// On a leader whose disk is nearly full, the end of the local segments that exceed the topic's retention, if there are any.
+    /// Blocks on the disk.
+    pub(crate) fn overdue_end_offset(&self) -> Option<i64> {
+        if !self.dir().space.is_scarce() {
+            return None;
+        }
+        let expiry_ms = self.expiry_clock().now_ms();
+        let end = self.log().expired_end_offset(&self.retention_config(expiry_ms), expiry_ms.unwrap_or_else(wall_ms));
+        (end > self.log().log_start_offset()).then_some(end)
+    }
+
+    /// The topic's settings, with the retention that this replica may apply. Nothing expires by time without `expiry_ms`.
+    fn retention_config(&self, expiry_ms: Option<i64>) -> LogConfig {
+        let topic = self.log().config();
+        let (age_ms, retention_bytes) = self.agreed_retention(&topic);
+        let delete = topic.delete && self.is_leader();
+        LogConfig { delete, retention_ms: expiry_ms.and(age_ms), retention_bytes, ..LogConfig::clone(&topic) }
     }
 
     /// Drops the state of idle producers, and returns the time by which they expired. `None` if nothing may expire.

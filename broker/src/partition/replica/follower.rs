@@ -117,7 +117,8 @@ impl Partition {
             return None;
         }
         let log = self.log_range(self.log().last_epoch());
-        let log_start = if self.has_unsaved_log_start() { UNSAVED_LOG_START } else { log.start };
+        let is_in_doubt = self.has_unsaved_log_start() || self.may_have_evicted_too_much();
+        let log_start = if is_in_doubt { UNSAVED_LOG_START } else { log.start };
         Some(FetchPosition { fetch: follower.fetch(replica, log), log_start })
     }
 

@@ -19,8 +19,8 @@ use crate::memory::blocking;
 use crate::mutex::lock;
 use crate::partition::{FetchedPartition, Partition, Trim};
 
-/// What a follower reports instead of a log start offset that it has not saved, and what the leader assumes of one that is out
-/// of range. It then neither confirms a deletion nor joins the ISR.
+/// What a follower reports instead of a log start offset that it has not saved or cannot trust, and what the leader assumes of
+/// one that is out of range. It then neither confirms a deletion nor joins the ISR.
 pub(super) const UNSAVED_LOG_START: i64 = -1;
 
 /// A follower for which DeleteRecords waits.

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use state::cluster::{Image, PartitionBackup, PartitionId, TRANSACTIONS_TOPIC};
+use state::cluster::{Image, Loss, PartitionBackup, PartitionId, TRANSACTIONS_TOPIC};
 use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, Throttler};
 use tracing::{error, warn};
 
@@ -30,12 +30,14 @@ struct Fields {
     has_used_bucket: bool,
     /// Set if the topic has `remote.storage.enable`.
     local_retention: Option<LocalRetention>,
-    /// Whether that image has other replicas.
-    is_replicated: bool,
+    /// Whether that image has other replicas, or had them when the partition began to leave tiered storage.
+    leaves_tier_in_steps: bool,
     /// See [`state::cluster::PartitionState::evicted_below`].
     evicted_below: Option<i64>,
-    /// Whether a leader has reported its log start offset since this log was opened.
-    has_compared_start: bool,
+    /// Whether that image says that this replica has lost records, or is an older copy.
+    has_reported_loss: bool,
+    /// Whether this log started too late when it was first compared with a leader's.
+    starts_too_late: Option<bool>,
     /// The high watermark when the latest attempt at a restore point started.
     point_start_offset: i64,
     /// The records below this offset are in a restore point. It is 0 until this broker has seen one complete.
@@ -69,7 +71,7 @@ impl Fields {
 
     fn is_leaving_tier(&self) -> bool {
         self.local_retention.is_none()
-            && self.is_replicated
+            && self.leaves_tier_in_steps
             && self.uploaded.as_ref().is_some_and(|uploaded| uploaded.is_tiered)
     }
 
@@ -152,7 +154,10 @@ impl Partition {
     pub(in crate::partition) fn apply_backup_state(&self, image: &Image) {
         let state = image.topic_by_id(self.topic_id).and_then(|topic| topic.partition(self.index));
         self.backup.update(|fields| {
-            fields.is_replicated = state.is_some_and(|state| state.replicas.len() > 1);
+            fields.leaves_tier_in_steps =
+                state.is_some_and(|state| state.replicas.len() > 1 || state.kept_from.is_some());
+            let loss = state.and_then(|state| state.log_election.loss_of(self.shared.replication_queues.node_id));
+            fields.has_reported_loss = loss > Some(Loss::Unflushed);
             fields.evicted_below = state.and_then(|state| state.evicted_below);
             fields.uploaded = image.partition_backup(self.id()).cloned();
             fields.has_used_bucket = image.backup().is_some();
@@ -179,12 +184,21 @@ impl Partition {
     }
 
     /// Whether this log lacks records because it dates from when the partition was tiered, as a restored copy may. Only the
-    /// first call counts, because a follower whose disk is nearly full also deletes records by itself.
+    /// first comparison counts, because a follower whose disk is nearly full also deletes records by itself.
     pub(crate) fn has_evicted_too_much(&self, leader_log_start: i64) -> bool {
         let mut fields = lock(&self.backup.fields);
         let Some(evicted_below) = fields.evicted_below.filter(|_| fields.tier().is_none()) else { return false };
-        !std::mem::replace(&mut fields.has_compared_start, true)
-            && (leader_log_start + 1..=evicted_below).contains(&self.log().log_start_offset())
+        let is_too_late = || (leader_log_start + 1..=evicted_below).contains(&self.log().log_start_offset());
+        *fields.starts_too_late.get_or_insert_with(is_too_late)
+    }
+
+    /// Whether this replica must stay out of the ISR until it has passed [`Partition::has_evicted_too_much`].
+    pub(in crate::partition) fn may_have_evicted_too_much(&self) -> bool {
+        let fields = lock(&self.backup.fields);
+        fields.has_reported_loss
+            && fields.tier().is_none()
+            && fields.starts_too_late != Some(false)
+            && (1..=fields.evicted_below.unwrap_or(0)).contains(&self.log().log_start_offset())
     }
 
     /// The offset below which records stay in tiered storage, so that replicas need not have them.

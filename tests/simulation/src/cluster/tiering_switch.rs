@@ -1,6 +1,8 @@
 //! The operator turns tiered storage off, and perhaps on again. That deletes what is only in the bucket, which depends on the
 //! faults. Once the cluster has healed, all replicas must have the rest, and keep it through later rounds.
 
+use std::collections::BTreeMap;
+
 use client::{ClientError, Cluster, StartOffset, list_offsets};
 
 use super::operator::insist;
@@ -9,6 +11,7 @@ use super::recovery::{HEALING_TIMEOUT, persist, require};
 use super::world::World;
 
 const UNFINISHED_WARNING: &str = "needs tiered storage until";
+const STUCK_WARNING: &str = "partition stays in tiered storage";
 
 fn command(is_enabled: bool) -> String {
     format!("config set --topic {TIERED} remote.storage.enable={is_enabled} remote.log.delete.on.disable=true")
@@ -25,6 +28,7 @@ pub(super) async fn switch(world: &World) -> Option<()> {
 pub(super) async fn settle(world: &World) {
     insist(world, &command(false), HEALING_TIMEOUT).await;
     let starts = persist(world, "leaving tiered storage", async || -> Result<_, ClientError> {
+        purge_as_advised(world).await;
         let report = world.command("doctor --read-only").await;
         require(report.is_ok_and(|report| !report.contains(UNFINISHED_WARNING)), "tiered storage".to_owned())?;
         let partitions = world.ledger().partitions(TIERED);
@@ -35,5 +39,17 @@ pub(super) async fn settle(world: &World) {
     starts.iter().for_each(|(partition, start)| world.ledger().request_deletion(partition, *start));
     if world.one_in(2) {
         insist(world, &command(true), HEALING_TIMEOUT).await;
+    }
+}
+
+/// The faults may have destroyed the replica with the oldest records, which then stay in the bucket.
+async fn purge_as_advised(world: &World) {
+    for node in world.nodes() {
+        let output = node.process().output();
+        let warnings = output.lines().filter(|line| line.contains(STUCK_WARNING));
+        let advice = warnings.filter_map(|line| line.rsplit_once('-')?.1.split_once(" offset="));
+        for (index, offset) in advice.collect::<BTreeMap<_, _>>() {
+            let _ = world.command(&format!("topic purge {TIERED} --partition {index} --before {offset}")).await;
+        }
     }
 }
