@@ -209,13 +209,19 @@ impl Consumer {
         if failures.is_empty() {
             self.retries.reset();
         }
+        let mut retriable = None;
         for (topic_partition, failure) in failures {
             match self.reset {
                 Some(start) if failure.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE) => {
                     self.reset_position(topic_partition, start).await?;
                 }
+                _ if failure.is_retriable() => retriable = Some(failure),
                 _ => self.recover(failure).await?,
             }
+        }
+        // One response counts as one attempt, however many of its partitions have moved.
+        if let Some(failure) = retriable {
+            self.recover(failure).await?;
         }
         Ok(())
     }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use client::Cluster;
+use client::{Cluster, Consumer, StartOffset, TopicPartition};
+use test_support::backup::run_with_input;
+use test_support::broker_process::DEADLINE;
 use tokio::time::sleep;
 
 use crate::acked_record_checks::{check_acknowledged, check_replicas};
@@ -134,4 +136,24 @@ async fn leadership_returns_to_preferred_leader() {
     nodes.until_partitions(2, TOPIC, has_preferred_leaders).await;
     let written = load.stop().await;
     check_acknowledged(&cluster, TOPIC, &written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consumer_continues_after_more_partitions_have_moved_than_it_has_retries() {
+    let mut nodes = TestCluster::start(3, &[]);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, 60, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let partitions: Vec<_> = (0..60).map(|index| TopicPartition::new(TOPIC, index)).collect();
+    let topic = cluster.topic(TOPIC).await.unwrap();
+    let moved = topic.partitions.iter().rfind(|partition| partition.leader == Some(1)).unwrap().index;
+    let mut consumer = Consumer::new(&cluster);
+    consumer.assign(&partitions, StartOffset::Earliest).await.unwrap();
+    // Broker 1 is back, but leads none of the partitions that the consumer asks it for.
+    nodes.stop(1);
+    nodes.restart_all();
+    nodes.until_in_sync(1, TOPIC).await;
+    run_with_input(&nodes.up[&2].address, &format!("produce {TOPIC} --partition {moved}"), "record\n");
+    let record = consumer.next(DEADLINE).await.unwrap();
+    assert_eq!(record.map(|record| record.partition), Some(moved));
 }
