@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker_failover::{PARTITIONS, TOPIC};
 use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
+use crate::tier_exit::reassign;
 
 const SMALL_DISK_NODE: i32 = 2;
 const DISK_BYTES: usize = 48 << 20;
@@ -70,9 +71,13 @@ fn damage(log_dir: &str, position: usize) {
 
 /// What remains is within the reserve, and enough for the metadata.
 fn fill_to_reserve(nodes: &TestCluster) {
+    fill_until_free(nodes, 2 << 20);
+}
+
+fn fill_until_free(nodes: &TestCluster, free_bytes: usize) {
     let dir = dir_on_small_disk(nodes);
     let free = rustix::fs::statvfs(&dir).map(|stat| stat.f_bavail * stat.f_frsize).unwrap();
-    std::fs::write(format!("{dir}/filler"), vec![1; free as usize - (2 << 20)]).unwrap();
+    std::fs::write(format!("{dir}/filler"), vec![1; free as usize - free_bytes]).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -321,4 +326,27 @@ async fn retention_frees_a_partition_that_leaves_tiered_storage_without_its_buck
     nodes.up[&SMALL_DISK_NODE].await_line(&["deleted expired records", "the disk is nearly full"]);
     wait_until("the records expire", || offset_at(&address, TOPIC, "earliest") == Some(86));
     produce(&nodes, 10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nearly_full_leader_that_leaves_tiered_storage_expires_no_record_that_it_has_not_seen() {
+    let bucket = tempfile::tempdir().unwrap();
+    let url = format!("ottla.bucket=file://{}", bucket.path().display());
+    let settings = [&*url, "log.retention.check.interval.ms=100"];
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    let address = nodes.up[&SMALL_DISK_NODE].address.clone();
+    create_partition(&nodes, &[1]).await;
+    run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=true"));
+    produce(&nodes, 4).await;
+    run(&address, "backup now");
+    reassign(&address, TOPIC, &[SMALL_DISK_NODE, 1, 3]);
+    run(&address, "kafka-leader-election --election-type preferred --all-topic-partitions");
+    assert_eq!(offset_at(&address, TOPIC, "earliest-local"), Some(4));
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
+    producer.send(TOPIC, 0, &[OutgoingRecord { timestamp_ms: 1, ..current_record_of_size(1) }]).await.unwrap();
+    // Writes still succeed, but less than an eighth of the disk is free beyond the reserve.
+    fill_until_free(&nodes, 7 << 20);
+    run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=false remote.log.delete.on.disable=true"));
+    nodes.up[&1].await_line(&["partition has left tiered storage"]);
+    assert_eq!(offset_at(&address, TOPIC, "earliest"), Some(0));
 }

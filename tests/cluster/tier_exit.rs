@@ -31,24 +31,24 @@ fn start(store: &FakeS3) -> (TestCluster, String) {
     run_with_input(&address, "produce events", "c\nd\n");
     run_with_input(&address, "produce events", "e\n");
     wait_until("the closed segment is uploaded", || offset_at(&address, "events", "latest-tiered") >= Some(3));
-    reassign(&address, &[2, 3, 4]);
+    reassign(&address, "events", &[2, 3, 4]);
     run(&address, "kafka-leader-election --election-type preferred --all-topic-partitions");
     assert!(offset_at(&address, "events", "earliest-local") >= Some(4));
     (nodes, address)
 }
 
-fn reassign(address: &str, replicas: &[i32]) {
+pub(crate) fn reassign(address: &str, topic: &str, replicas: &[i32]) {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("plan.json");
-    fs::write(&file, format!(r#"{{"partitions":[{{"topic":"events","partition":0,"replicas":{replicas:?}}}]}}"#))
+    fs::write(&file, format!(r#"{{"partitions":[{{"topic":"{topic}","partition":0,"replicas":{replicas:?}}}]}}"#))
         .unwrap();
     run(address, &format!("kafka-reassign-partitions --execute --reassignment-json-file {}", file.display()));
-    await_in_sync(address, replicas.len());
+    await_in_sync(address, topic, replicas.len());
 }
 
-fn await_in_sync(address: &str, count: usize) {
+fn await_in_sync(address: &str, topic: &str, count: usize) {
     wait_until("the ISR has its size", || {
-        let description = run(address, "kafka-topics --describe --topic events");
+        let description = run(address, &format!("kafka-topics --describe --topic {topic}"));
         description
             .split_once("Isr: ")
             .and_then(|(_, rest)| rest.split_whitespace().next())
@@ -63,7 +63,7 @@ fn await_line(nodes: &TestCluster, text: &str) {
 /// Restarts each replica, so that each leads once, and reads the topic meanwhile.
 fn assert_failovers_keep_records(nodes: &mut TestCluster, address: &str, records: &str) {
     for stopped in [&[4][..], &[2, 4], &[3, 4]] {
-        await_in_sync(address, 3);
+        await_in_sync(address, "events", 3);
         stopped.iter().for_each(|id| nodes.stop(*id));
         assert_eq!(run(address, "consume events --exit-at-end"), records, "without {stopped:?}");
         nodes.restart_all();
@@ -130,7 +130,7 @@ fn records_stay_in_the_bucket_if_their_last_replica_is_reassigned_meanwhile() {
         // No replica can be spared to fetch the records.
         run(&address, &format!("{TURN_OFF} min.insync.replicas=3"));
         await_line(&nodes, "partition stays in tiered storage");
-        reassign(&address, replicas);
+        reassign(&address, "events", replicas);
         run(&address, "config set --topic events min.insync.replicas=1");
         run_with_input(&address, "produce events", "f\n");
         run(&address, "backup now");

@@ -76,7 +76,11 @@ async fn advance_all(cluster: &Arc<Cluster>, next_warning: &mut Instant) -> bool
         let start_of = |id: &i32| Some((*id, *known.get(&(partition.key(), *id))?));
         let starts: Vec<_> = state.replicas.iter().filter_map(start_of).collect();
         let next = TierExitStep::next(state, &starts, tier.start_offset, image.min_insync_replicas(partition.topic()));
-        let result = match (one.overdue_end_offset().await, next) {
+        // An in-sync replica that has not been heard may have earlier records.
+        let is_settled =
+            state.isr.iter().all(|id| start_of(id).is_some()) && !matches!(next, Some(TierExitStep::KeepFrom(_)));
+        let kept_from = tier.start_offset.max(state.kept_from.filter(|_| is_settled).unwrap_or(0));
+        let result = match (one.overdue_end_offset(kept_from).await, next) {
             (Some(offset), _) => one.expire_below(offset).await,
             (None, Some(TierExitStep::AwaitDeletionBelow(offset))) if may_warn && one.is_leader() => {
                 *next_warning = Instant::now() + WARNING_INTERVAL;
@@ -170,9 +174,9 @@ impl Leaving<'_> {
     }
 
     /// Tiered retention needs the bucket. Without it, a full disk would keep the ISR from filling, and so stay full.
-    async fn overdue_end_offset(&self) -> Option<i64> {
+    async fn overdue_end_offset(&self, kept_from: i64) -> Option<i64> {
         let partition = self.is_leader().then(|| Arc::clone(&self.partition))?;
-        disk_pool::run(WriterClass::Administrators, move || partition.overdue_end_offset()).await.ok()?
+        disk_pool::run(WriterClass::Administrators, move || partition.overdue_end_offset(kept_from)).await.ok()?
     }
 
     async fn expire_below(&self, offset: i64) -> Result<(), ErrorCode> {

@@ -46,9 +46,9 @@ impl Partition {
     }
 
     /// On a leader whose disk is nearly full, the end of the local segments that exceed the topic's retention, if there are any.
-    /// Blocks on the disk.
-    pub(crate) fn overdue_end_offset(&self) -> Option<i64> {
-        if !self.dir().space.is_scarce() {
+    /// The log must have all records from `kept_from` on, because timestamps need not follow the offsets. Blocks on the disk.
+    pub(crate) fn overdue_end_offset(&self, kept_from: i64) -> Option<i64> {
+        if !self.dir().space.is_scarce() || self.log().log_start_offset() > kept_from {
             return None;
         }
         let expiry_ms = self.expiry_clock().now_ms();
