@@ -90,6 +90,21 @@ fn share_group_gets_the_records_that_reuse_acknowledged_offsets() {
     }
 }
 
+/// Starts a single node whose share group has accepted the records `a` and `b` of `events`.
+fn start_single_node(store: &FakeS3) -> BrokerProcess {
+    let bucket = format!("ottla.bucket={}", store.url("backup"));
+    let broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
+    run(&broker.address, "topic create events -p 1");
+    run_with_input(&broker.address, "produce events", "a\nb\n");
+    run(&broker.address, "group reset workers --share --topic events --to earliest");
+    assert_eq!(consume_shared(&broker, 2), "a\nb");
+    broker
+}
+
+fn consume_shared(broker: &BrokerProcess, count: usize) -> String {
+    run(&broker.address, &format!("consume events --share --group workers -n {count}"))
+}
+
 /// Stops the broker, and accepts the loss of `events`. As after the loss of a disk, nothing says where the log ended.
 fn lose_only_replica(broker: &mut BrokerProcess) {
     assert!(broker.stop().success());
@@ -103,13 +118,7 @@ fn lose_only_replica(broker: &mut BrokerProcess) {
 #[test]
 fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_only_replica() {
     let store = FakeS3::start(1);
-    let bucket = format!("ottla.bucket={}", store.url("backup"));
-    let mut broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
-    run(&broker.address, "topic create events -p 1");
-    run_with_input(&broker.address, "produce events", "a\nb\n");
-    run(&broker.address, "group reset workers --share --topic events --to earliest");
-    let consume = "consume events --share --group workers -n";
-    assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    let mut broker = start_single_node(&store);
     run(&broker.address, "topic purge events");
     run(&broker.address, "backup now");
     lose_only_replica(&mut broker);
@@ -120,19 +129,13 @@ fn backup_and_share_group_get_the_records_that_follow_the_accepted_loss_of_an_on
     run(&broker.address, "backup now");
     run(&broker.address, "backup restore-topic events --as copy");
     assert_eq!(run(&broker.address, "consume copy --exit-at-end"), "x\ny\nz");
-    assert_eq!(run(&broker.address, &format!("{consume} 1")), "x");
+    assert_eq!(consume_shared(&broker, 1), "x");
 }
 
 #[test]
 fn share_group_waits_for_the_bucket_that_has_the_records_after_an_accepted_loss() {
     let store = FakeS3::start(1);
-    let bucket = format!("ottla.bucket={}", store.url("backup"));
-    let mut broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
-    run(&broker.address, "topic create events -p 1");
-    run_with_input(&broker.address, "produce events", "a\nb\n");
-    run(&broker.address, "group reset workers --share --topic events --to earliest");
-    let consume = "consume events --share --group workers -n";
-    assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    let mut broker = start_single_node(&store);
     run(&broker.address, "topic purge events");
     lose_only_replica(&mut broker);
     let broker = broker.restart();
@@ -142,7 +145,7 @@ fn share_group_waits_for_the_bucket_that_has_the_records_after_an_accepted_loss(
     store.set_mode(Mode::Down);
     let broker = broker.restart();
     std::thread::scope(|scope| {
-        let consumer = scope.spawn(|| run(&broker.address, &format!("{consume} 1")));
+        let consumer = scope.spawn(|| consume_shared(&broker, 1));
         broker.await_line(&["failed to load a share partition", "the bucket"]);
         store.set_mode(Mode::Healthy);
         assert_eq!(consumer.join().unwrap(), "x");
@@ -152,19 +155,13 @@ fn share_group_waits_for_the_bucket_that_has_the_records_after_an_accepted_loss(
 #[test]
 fn share_group_that_is_past_the_tiered_records_needs_no_bucket_after_a_restart() {
     let store = FakeS3::start(1);
-    let bucket = format!("ottla.bucket={}", store.url("backup"));
-    let broker = BrokerProcess::start_with_command(broker_command(), &[&bucket]);
-    run(&broker.address, "topic create events -p 1");
-    run_with_input(&broker.address, "produce events", "a\nb\n");
-    run(&broker.address, "group reset workers --share --topic events --to earliest");
-    let consume = "consume events --share --group workers -n";
-    assert_eq!(run(&broker.address, &format!("{consume} 2")), "a\nb");
+    let broker = start_single_node(&store);
     run(&broker.address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
     wait_until("the records are evicted", || offset_at(&broker.address, "events", "earliest-local") == Some(2));
     store.set_mode(Mode::Down);
     let broker = broker.restart();
     run_with_input(&broker.address, "produce events", "c\n");
-    assert_eq!(run(&broker.address, &format!("{consume} 1")), "c");
+    assert_eq!(consume_shared(&broker, 1), "c");
 }
 
 #[test]
