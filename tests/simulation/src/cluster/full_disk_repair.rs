@@ -74,7 +74,8 @@ async fn run_or_crash(world: &World, node: &Node) {
     }
 }
 
-/// The segment and the last byte of each undeleted batch that the node has, by base offset.
+/// The segment and the last byte of each undeleted batch that the node has, by base offset. Damage among deleted records
+/// is not repaired on a full disk, and an unclean election leaves it open whether a deletion has lasted.
 fn batch_ends(world: &World, node: &Node, partition: &TopicPartition) -> BTreeMap<i64, (PathBuf, u64)> {
     let (mut ends, undeleted) = (BTreeMap::new(), world.ledger().undeleted_offsets(partition));
     let mut segments = node.segments(&world.plan);
@@ -83,7 +84,8 @@ fn batch_ends(world: &World, node: &Node, partition: &TopicPartition) -> BTreeMa
         let (bytes, mut end) = (node.machine.tamper(|| fs::read(&path)).unwrap_or_default(), 0);
         for batch in batches(&bytes).map_while(Result::ok) {
             end += batch.size_bytes() as u64;
-            if undeleted.contains(&batch.base_offset()) {
+            let may_be_deleted = world.ledger().may_be_deleted(partition, batch.base_offset());
+            if undeleted.contains(&batch.base_offset()) && !may_be_deleted {
                 ends.insert(batch.base_offset(), (path.clone(), end - 1));
             }
         }
