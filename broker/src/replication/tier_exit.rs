@@ -88,7 +88,8 @@ async fn advance_all(cluster: &Arc<Cluster>, next_warning: &mut Instant) -> bool
                     %partition, offset,
                     "partition stays in tiered storage: no replica has its oldest records on disk any more, or \
                      min.insync.replicas spares no replica to fetch them; to give them up, run `ottla topic purge` with \
-                     this offset as --before"
+                     this partition's number as --partition and this offset as --before; to keep them, enable \
+                     remote.storage.enable again"
                 );
                 Ok(())
             }
