@@ -123,6 +123,33 @@ fn copy_of_a_replica_from_the_time_of_tiered_storage_is_fetched_again() {
 }
 
 #[test]
+fn longest_copy_from_the_time_of_tiered_storage_does_not_make_the_others_delete_records() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    let (data_dirs, scratch) = (nodes.data_dirs(), tempfile::tempdir().unwrap());
+    let copy_of = |id: i32, name: &str| scratch.path().join(format!("{name}-{id}"));
+    // Only the copy of broker 4 has `c` and `d`, and only that of broker 2 has `g`.
+    for (id, record) in [(3, "f\n"), (4, "g\n"), (2, "h\n")] {
+        nodes.stop(id);
+        copy(&data_dirs[&id], &copy_of(id, "tiered"));
+        nodes.restart_all();
+        await_in_sync(&address, "events", 3);
+        run_with_input(&address, "produce events", record);
+    }
+    run(&address, TURN_OFF);
+    await_line(&nodes, FINISHED);
+    (2..=4).for_each(|id| nodes.stop(id));
+    copy(&data_dirs[&2], &copy_of(2, "latest"));
+    (2..=4).for_each(|id| copy(&copy_of(id, "tiered"), &data_dirs[&id]));
+    nodes.restart_all();
+    await_line(&nodes, "may be a copy from when the topic was tiered");
+    nodes.stop(2);
+    copy(&copy_of(2, "latest"), &data_dirs[&2]);
+    nodes.restart_all();
+    assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf\ng\nh");
+}
+
+#[test]
 fn records_stay_in_the_bucket_if_their_last_replica_is_reassigned_meanwhile() {
     for replicas in [&[2, 3][..], &[2]] {
         let store = FakeS3::start(1);

@@ -243,6 +243,10 @@ fn log_reason(partition: &str, reason: &LeaderlessReason) {
             "restore its directory from a backup, or create the file <partition>.accept-loss beside it if no replica is \
              readable, and restart; save its *-damaged copies first, which may have the records"
         }
+        LeaderlessReason::BestLogEvicted(_) => {
+            "restart the brokers with their latest disks; failing that, save the other replicas' directories, whose older \
+             records an election deletes"
+        }
         LeaderlessReason::AllDataLost => "restore the partition directory from a backup and restart",
         LeaderlessReason::InSyncReplicasLost(_) => "restart them with the disks that they were last in sync on",
     };

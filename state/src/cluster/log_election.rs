@@ -26,6 +26,8 @@ pub enum LeaderlessReason {
     ReplicasDown(Vec<i32>),
     /// This broker's log has the most records, but it is damaged.
     BestLogDamaged(i32),
+    /// This broker's log has the newest records, but may have evicted older ones that are no longer in tiered storage.
+    BestLogEvicted(i32),
     /// A replica lost its data, and no other replica has any.
     AllDataLost,
     /// No log is known to be complete, and those that were in sync on these brokers are missing, but may return.
@@ -40,6 +42,11 @@ impl fmt::Display for LeaderlessReason {
                 write!(f, "brokers {ids:?} are down and may have committed records that the other replicas lack")
             }
             LeaderlessReason::BestLogDamaged(id) => write!(f, "the most complete log, on broker {id}, is damaged"),
+            LeaderlessReason::BestLogEvicted(id) => write!(
+                f,
+                "the longest log, on broker {id}, may be a copy from when the topic was tiered, and lacks older records \
+                 that another replica has"
+            ),
             LeaderlessReason::AllDataLost => {
                 f.write_str("a replica lost its data, and no other replica has any records")
             }
@@ -58,6 +65,15 @@ pub(super) struct BestLog {
     /// with no known data loss (see `is_trusted`).
     pub(super) is_complete: bool,
     end: i64,
+    /// See `Image::lacks_evicted_records`.
+    lacks_evicted_records: bool,
+}
+
+impl BestLog {
+    /// Followers would take this log's start for a deletion, so only the operator can choose between the two losses.
+    fn unless_evicted(self) -> Result<BestLog, LeaderlessReason> {
+        if self.lacks_evicted_records { Err(LeaderlessReason::BestLogEvicted(self.broker_id)) } else { Ok(self) }
+    }
 }
 
 impl PartitionState {
@@ -178,7 +194,8 @@ impl Image {
             // A replica may have lost more than records, such as the producers of tiered batches.
             let is_intact = self.metadata_version >= MetadataVersion::V4
                 && partition.log_election.loss_of(report.broker_id).is_none();
-            let evicted_below = if partition.may_predate_tier_exit(report) { report.log.start } else { 0 };
+            // Not every copy is noticed. If the later start is a deletion, `has_missed_deletion` corrects the choice.
+            let evicted_below = Some(report.log.start).filter(|start| Some(*start) <= partition.evicted_below);
             let ends = (partition.end_without_uncommitted(&report.log), report.log.end_position());
             (ends, is_intact, Reverse(evicted_below), Reverse(preference))
         };
@@ -216,7 +233,22 @@ impl Image {
             };
             best = reports.iter().filter(extends_in_sync).filter(can_replace).max_by_key(rank).unwrap_or(best);
         }
-        Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
+        let lacks_evicted_records = self.lacks_evicted_records(partition, best);
+        Some(BestLog {
+            broker_id: best.broker_id,
+            is_complete: trusted.is_some(),
+            end: best.log.end,
+            lacks_evicted_records,
+        })
+    }
+
+    /// Whether another log has records before the start of this one, and nothing shows that they were deleted.
+    fn lacks_evicted_records(&self, partition: &PartitionState, report: &LogReport) -> bool {
+        let (start, reports) = (report.log.start, || self.active_reports(partition));
+        let has_deleted = |other: &LogReport| other.log.start >= start && !partition.may_predate_tier_exit(other);
+        !report.log.is_tiered
+            && !reports().any(has_deleted)
+            && reports().any(|other| other.log.start < start.min(other.log.end))
     }
 
     /// Whether other logs start later. One replica may have trimmed its log on its own, so a single one counts only if it was
@@ -254,7 +286,7 @@ impl Image {
         }
         let best = self.best_log(partition);
         if let Some(winner) = best.filter(|winner| winner.is_complete) {
-            return Ok(winner);
+            return winner.unless_evicted();
         }
         if !unreported_replicas.is_empty() && !self.can_elect_without(partition, &unreported_replicas) {
             return Err(LeaderlessReason::ReplicasDown(unreported_replicas));
@@ -266,7 +298,7 @@ impl Image {
         let was_wiped = partition.log_election.may_be_wiped();
         let best = best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
         let awaited = partition.log_election.awaited_replicas();
-        if awaited.is_empty() { Ok(best) } else { Err(LeaderlessReason::InSyncReplicasLost(awaited)) }
+        if awaited.is_empty() { best.unless_evicted() } else { Err(LeaderlessReason::InSyncReplicasLost(awaited)) }
     }
 
     /// Whether the election may proceed without the `down` replicas, although no reported log is known to have all

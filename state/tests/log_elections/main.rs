@@ -4,12 +4,13 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod absent_disks;
+mod tier_exit;
 
 use protocol::Uuid;
 use state::cluster::{
-    AlterPartition, BackupChange, BackupCommit, BrokerIncarnation, ClusterBackup, Command, ElectionKind, EpochStart,
-    Image, IsrChange, LeaderlessReason, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic,
-    PartitionBackup, PartitionId, PartitionState, RegisterBroker, ReplicaFinding, ReplicaReport,
+    AlterPartition, BrokerIncarnation, Command, ElectionKind, EpochStart, Image, IsrChange, LeaderlessReason,
+    LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker,
+    ReplicaFinding, ReplicaReport,
 };
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
@@ -449,35 +450,6 @@ fn only_the_current_leader_hands_over_and_only_to_an_in_sync_replica() {
         cluster.image.apply(&Command::TransferLeadership { partition: PARTITION, leader_epoch, successor });
         let partition = cluster.partition();
         assert_eq!(((partition.leader, partition.leader_epoch), &partition.isr[..]), (outcome, &[1, 3][..]));
-    }
-}
-
-#[test]
-fn copies_from_before_the_end_of_tiered_storage_lose_a_tie_to_a_log_that_starts_earlier() {
-    for (copies, leader) in [(&[1, 2][..], 3), (&[1, 2, 3], 3), (&[], 1)] {
-        let mut cluster = Cluster::new(&[1, 2, 3], "1");
-        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
-        let backup = ClusterBackup { generation: "first".into(), ..ClusterBackup::default() };
-        cluster.apply(&Command::ChangeBackup(BackupChange::StartGeneration { previous: None, backup }));
-        let tier = PartitionBackup { end_offset: 50, is_tiered: true, ..PartitionBackup::default() };
-        for backup in [tier.clone(), tier.next_revision(0)] {
-            let (partition, generation) = (PARTITION, "first".into());
-            let commit = BackupCommit {
-                partition,
-                leader_epoch: 0,
-                generation,
-                previous_revision: 0,
-                previous_manifest: None,
-                backup,
-            };
-            cluster.apply(&Command::ChangeBackup(BackupChange::Commit(Box::new(commit))));
-        }
-        [2, 3, 1].into_iter().for_each(|id| cluster.fence(id));
-        (1..=3).for_each(|id| cluster.restart_with(id, |new| new.lost_records = copies.contains(&id)));
-        for (id, start) in [(1, 50), (2, 50), (3, 0)] {
-            cluster.report(id, LogSummary { start, ..records(100) });
-        }
-        assert_eq!(cluster.outcome().0, leader, "{copies:?} are copies");
     }
 }
 
