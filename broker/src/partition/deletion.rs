@@ -36,7 +36,8 @@ pub(crate) enum Trim {
 }
 
 impl Partition {
-    fn permit_trim(&self, log: &PartitionLog, below: i64, trim: Trim) -> Result<(), StorageError> {
+    /// Also precedes a change of the log start offset in the metadata, which every replica then repeats.
+    pub(super) fn permit_trim(&self, log: &PartitionLog, below: i64, trim: Trim) -> Result<(), StorageError> {
         if below <= log.log_start_offset() {
             return Ok(());
         }

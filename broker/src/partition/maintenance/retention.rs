@@ -53,7 +53,8 @@ impl Partition {
         }
         let expiry_ms = self.expiry_clock().now_ms();
         let end = self.log().expired_end_offset(&self.retention_config(expiry_ms), expiry_ms.unwrap_or_else(wall_ms));
-        (end > self.log().log_start_offset()).then_some(end)
+        let is_permitted = || self.permit_trim(self.log(), end, Trim::Retention { kept_from: end }).is_ok();
+        (end > self.log().log_start_offset() && is_permitted()).then_some(end)
     }
 
     /// The topic's settings, with the retention that this replica may apply. Nothing expires by time without `expiry_ms`.
