@@ -96,8 +96,14 @@ async fn advance_all(cluster: &Arc<Cluster>, next_warning: &mut Instant) -> bool
             (None, Some(step)) => one.take_step(step).await,
             (None, None) => Ok(()),
         };
-        if let Err(error) = result {
-            debug!(%partition, %error, "failed to take the next step out of tiered storage; retrying");
+        match result {
+            Err(error @ ErrorCode::KAFKA_STORAGE_ERROR) if may_warn => {
+                *next_warning = Instant::now() + WARNING_INTERVAL;
+                warn!(%partition, %error, "failed to save a deletion, so the partition stays in tiered storage; check the disk");
+            }
+            // A failover or a concurrent change of the metadata, which the next attempt sees.
+            Err(error) => debug!(%partition, %error, "failed to take the next step out of tiered storage; retrying"),
+            Ok(()) => {}
         }
     }
     !leaving.is_empty()
