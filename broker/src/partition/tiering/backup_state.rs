@@ -17,13 +17,13 @@ const NOT_TIERED: i64 = -1;
 pub(in crate::partition) struct BackupState {
     /// The log start offset of a tiered partition, or [`NOT_TIERED`]. It lets requests avoid the lock.
     tiered_start_offset: AtomicI64,
-    fields: Mutex<Fields>,
+    pub(super) fields: Mutex<Fields>,
     /// Held from the check of an eviction until the log start offset has moved.
     pub(in crate::partition) eviction: Mutex<()>,
 }
 
 #[derive(Default)]
-struct Fields {
+pub(super) struct Fields {
     /// The state in the latest metadata image.
     uploaded: Option<Arc<PartitionBackup>>,
     /// Whether the cluster had ever used a bucket, as of that image.
@@ -33,11 +33,11 @@ struct Fields {
     /// Whether that image has other replicas, or had them when the partition began to leave tiered storage.
     leaves_tier_in_steps: bool,
     /// See [`state::cluster::PartitionState::evicted_below`].
-    evicted_below: Option<i64>,
+    pub(super) evicted_below: Option<i64>,
     /// Whether that image says that this replica has lost records, or is an older copy.
-    has_reported_loss: bool,
+    pub(super) has_reported_loss: bool,
     /// Whether this log started too late when it was first compared with a leader's.
-    starts_too_late: Option<bool>,
+    pub(super) starts_too_late: Option<bool>,
     /// The high watermark when the latest attempt at a restore point started.
     point_start_offset: i64,
     /// The records below this offset are in a restore point. It is 0 until this broker has seen one complete.
@@ -65,11 +65,11 @@ pub(crate) struct TierCheck {
 }
 
 impl Fields {
-    fn tier(&self) -> Option<&Arc<PartitionBackup>> {
+    pub(super) fn tier(&self) -> Option<&Arc<PartitionBackup>> {
         self.uploaded.as_ref().filter(|uploaded| uploaded.is_tiered && self.local_retention().is_some())
     }
 
-    fn is_leaving_tier(&self) -> bool {
+    pub(super) fn is_leaving_tier(&self) -> bool {
         self.local_retention.is_none()
             && self.leaves_tier_in_steps
             && self.uploaded.as_ref().is_some_and(|uploaded| uploaded.is_tiered)
@@ -168,37 +168,6 @@ impl Partition {
     /// [`Partition::tier`] follows once the leader has recorded the setting.
     pub(crate) fn is_tiering_enabled(&self) -> bool {
         self.local_retention().is_some()
-    }
-
-    /// Whether the partition is tiered only until its replicas start at the same offset. See [`state::replica::TierExitStep`].
-    pub(crate) fn is_leaving_tier(&self) -> bool {
-        lock(&self.backup.fields).is_leaving_tier()
-    }
-
-    /// While the partition leaves tiered storage, the offset from which the local log has all tiered records and keeps them.
-    pub(crate) fn settled_local_start(&self) -> Option<i64> {
-        let tier = self.tier().filter(|_| self.is_leaving_tier())?;
-        let _eviction = self.backup.eviction.try_lock().ok()?;
-        let is_settled = self.log_end_offset() >= tier.end_offset && !self.has_unsaved_log_start();
-        is_settled.then(|| self.log().log_start_offset())
-    }
-
-    /// Whether this log lacks records because it dates from when the partition was tiered, as a restored copy may. Only the
-    /// first comparison counts, because a follower whose disk is nearly full also deletes records by itself.
-    pub(crate) fn has_evicted_too_much(&self, leader_log_start: i64) -> bool {
-        let mut fields = lock(&self.backup.fields);
-        let Some(evicted_below) = fields.evicted_below.filter(|_| fields.tier().is_none()) else { return false };
-        let is_too_late = || (leader_log_start + 1..=evicted_below).contains(&self.log().log_start_offset());
-        *fields.starts_too_late.get_or_insert_with(is_too_late)
-    }
-
-    /// Whether this replica must stay out of the ISR until it has passed [`Partition::has_evicted_too_much`].
-    pub(in crate::partition) fn may_have_evicted_too_much(&self) -> bool {
-        let fields = lock(&self.backup.fields);
-        fields.has_reported_loss
-            && fields.tier().is_none()
-            && fields.starts_too_late != Some(false)
-            && (1..=fields.evicted_below.unwrap_or(0)).contains(&self.log().log_start_offset())
     }
 
     /// The offset below which records stay in tiered storage, so that replicas need not have them.

@@ -2,4 +2,5 @@
 
 pub(super) mod backup_state;
 mod restored_log;
+mod tier_exit;
 pub(super) mod tiered_read;
