@@ -246,9 +246,9 @@ impl Image {
     fn lacks_evicted_records(&self, partition: &PartitionState, report: &LogReport) -> bool {
         let (start, reports) = (report.log.start, || self.active_reports(partition));
         let has_deleted = |other: &LogReport| other.log.start >= start && !partition.may_predate_tier_exit(other);
-        !report.log.is_tiered
-            && !reports().any(has_deleted)
-            && reports().any(|other| other.log.start < start.min(other.log.end))
+        // A log that is empty or unreadable reports no epochs.
+        let has_earlier_records = |other: &LogReport| other.log.start < start && !other.log.epochs.is_empty();
+        !report.log.is_tiered && !reports().any(has_deleted) && reports().any(has_earlier_records)
     }
 
     /// Whether other logs start later. One replica may have trimmed its log on its own, so a single one counts only if it was

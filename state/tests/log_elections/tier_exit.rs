@@ -1,14 +1,15 @@
 //! Elections among copies of replicas that may date from before the partition left tiered storage.
 
 use state::cluster::{
-    BackupChange, BackupCommit, ClusterBackup, Command, ElectionKind, LeaderlessReason, LogSummary, MetadataVersion,
-    PartitionBackup,
+    BackupChange, BackupCommit, ClusterBackup, Command, ElectionKind, LeaderlessReason, LogReport, LogSummary,
+    MetadataVersion, PartitionBackup,
 };
 
 use super::{Cluster, PARTITION, records};
 
-/// A partition whose tiered storage ended at offset 50, after all brokers have restarted and reported `logs` as (start, end).
-fn restarted(copies: &[i32], logs: [(i64, i64); 3]) -> Cluster {
+/// A partition whose tiered storage ended at offset 50, after all brokers have restarted and the first have reported `logs` as
+/// (start, end).
+fn restarted<const COUNT: usize>(copies: &[i32], logs: [(i64, i64); COUNT]) -> Cluster {
     let mut cluster = Cluster::new(&[1, 2, 3], "3");
     cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
     let backup = ClusterBackup { generation: "first".into(), ..ClusterBackup::default() };
@@ -60,4 +61,12 @@ fn longest_log_is_elected_if_its_start_is_a_deletion_or_costs_no_records() {
     ] {
         assert_eq!(restarted(copies, logs).outcome().0, 1, "{case}");
     }
+}
+
+#[test]
+fn unreadable_log_does_not_count_as_one_that_starts_earlier() {
+    let mut cluster = restarted(&[1, 2, 3], [(50, 100), (50, 100)]);
+    let log = LogSummary { end: 100, ..LogSummary::default() };
+    cluster.send_report(LogReport { broker_id: 3, log, is_damaged: true, has_waited: true });
+    assert_eq!(cluster.outcome().0, 1);
 }
