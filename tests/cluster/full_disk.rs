@@ -330,10 +330,16 @@ async fn retention_frees_a_partition_that_leaves_tiered_storage_without_its_buck
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nearly_full_leader_that_leaves_tiered_storage_expires_no_record_that_it_has_not_seen() {
+    leave_tiered_storage_with_an_old_record_after_recent_ones(false).await;
+    leave_tiered_storage_with_an_old_record_after_recent_ones(true).await;
+}
+
+/// Only broker 1 has the recent records.
+async fn leave_tiered_storage_with_an_old_record_after_recent_ones(is_broker_1_late: bool) {
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("ottla.bucket=file://{}", bucket.path().display());
     let settings = [&*url, "log.retention.check.interval.ms=100"];
-    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
     let address = nodes.up[&SMALL_DISK_NODE].address.clone();
     create_partition(&nodes, &[1]).await;
     run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=true"));
@@ -342,11 +348,25 @@ async fn nearly_full_leader_that_leaves_tiered_storage_expires_no_record_that_it
     reassign(&address, TOPIC, &[SMALL_DISK_NODE, 1, 3]);
     run(&address, "kafka-leader-election --election-type preferred --all-topic-partitions");
     assert_eq!(offset_at(&address, TOPIC, "earliest-local"), Some(4));
+    let turn_off = format!("config set --topic {TOPIC} remote.storage.enable=false remote.log.delete.on.disable=true");
+    if is_broker_1_late {
+        nodes.stop(1);
+        run(&address, &turn_off);
+        nodes.up[&SMALL_DISK_NODE].await_line(&["partition leaves tiered storage", "offset=4"]);
+    }
     let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
     producer.send(TOPIC, 0, &[OutgoingRecord { timestamp_ms: 1, ..current_record_of_size(1) }]).await.unwrap();
     // Writes still succeed, but less than an eighth of the disk is free beyond the reserve.
     fill_until_free(&nodes, 7 << 20);
-    run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=false remote.log.delete.on.disable=true"));
-    nodes.up[&1].await_line(&["partition has left tiered storage"]);
+    if is_broker_1_late {
+        // The leader checks for expired records meanwhile.
+        run(&address, "backup now");
+        nodes.restart_all();
+    } else {
+        run(&address, &turn_off);
+    }
+    wait_until("the partition has left", || {
+        nodes.up.values().any(|node| node.log().contains("has left tiered storage"))
+    });
     assert_eq!(offset_at(&address, TOPIC, "earliest"), Some(0));
 }

@@ -76,9 +76,8 @@ async fn advance_all(cluster: &Arc<Cluster>, next_warning: &mut Instant) -> bool
         let start_of = |id: &i32| Some((*id, *known.get(&(partition.key(), *id))?));
         let starts: Vec<_> = state.replicas.iter().filter_map(start_of).collect();
         let next = TierExitStep::next(state, &starts, tier.start_offset, image.min_insync_replicas(partition.topic()));
-        // An in-sync replica that has not been heard may have earlier records.
-        let is_settled =
-            state.isr.iter().all(|id| start_of(id).is_some()) && !matches!(next, Some(TierExitStep::KeepFrom(_)));
+        // A replica that has not been heard may have earlier records.
+        let is_settled = starts.len() == state.replicas.len() && !matches!(next, Some(TierExitStep::KeepFrom(_)));
         let kept_from = tier.start_offset.max(state.kept_from.filter(|_| is_settled).unwrap_or(0));
         let result = match (one.overdue_end_offset(kept_from).await, next) {
             (Some(offset), _) => one.expire_below(offset).await,

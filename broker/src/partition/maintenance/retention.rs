@@ -46,12 +46,13 @@ impl Partition {
     }
 
     /// On a leader whose disk is nearly full, the end of the local segments that exceed the topic's retention, if there are any.
-    /// The log must have all records from `kept_from` on, because timestamps need not follow the offsets. Blocks on the disk.
+    /// Only the size counts unless the log has all records from `kept_from` on, because timestamps need not follow the offsets.
+    /// Blocks on the disk.
     pub(crate) fn overdue_end_offset(&self, kept_from: i64) -> Option<i64> {
-        if !self.dir().space.is_scarce() || self.log().log_start_offset() > kept_from {
+        if !self.dir().space.is_scarce() {
             return None;
         }
-        let expiry_ms = self.expiry_clock().now_ms();
+        let expiry_ms = self.expiry_clock().now_ms().filter(|_| self.log().log_start_offset() <= kept_from);
         let end = self.log().expired_end_offset(&self.retention_config(expiry_ms), expiry_ms.unwrap_or_else(wall_ms));
         let is_permitted = || self.permit_trim(self.log(), end, Trim::Retention { kept_from: end }).is_ok();
         (end > self.log().log_start_offset() && is_permitted()).then_some(end)
