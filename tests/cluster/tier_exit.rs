@@ -123,6 +123,27 @@ fn copy_of_a_replica_from_the_time_of_tiered_storage_is_fetched_again() {
 }
 
 #[test]
+fn partition_directories_from_the_time_of_tiered_storage_do_not_outvote_the_latest_one() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    run_with_input(&address, "produce events", "f\n");
+    let (data_dirs, scratch) = (nodes.data_dirs(), tempfile::tempdir().unwrap());
+    let dirs = |id: i32| (data_dirs[&id].join("events-0"), scratch.path().join(id.to_string()));
+    for id in [2, 3] {
+        await_in_sync(&address, "events", 3);
+        nodes.stop(id);
+        copy(&dirs(id).0, &dirs(id).1);
+        nodes.restart_all();
+    }
+    run(&address, TURN_OFF);
+    await_line(&nodes, FINISHED);
+    (2..=4).for_each(|id| nodes.stop(id));
+    [2, 3].map(dirs).iter().for_each(|(current, earlier)| copy(earlier, current));
+    nodes.restart_all();
+    assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf");
+}
+
+#[test]
 fn longest_copy_from_the_time_of_tiered_storage_does_not_make_the_others_delete_records() {
     let store = FakeS3::start(1);
     let (mut nodes, address) = start(&store);

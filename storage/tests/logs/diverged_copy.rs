@@ -206,3 +206,23 @@ fn log_start_offset_from_before_a_reset_deletes_nothing() {
         assert_ne!(fs::read(&checkpoint).unwrap(), outdated);
     }
 }
+
+#[test]
+fn copy_that_starts_later_than_the_log_that_it_replaces_is_not_opened() {
+    let (path, scratch) = (tempdir(), tempdir());
+    let (current, copy) = (path.path().join(partition(0).to_string()), scratch.path().join("copy"));
+    let fill_from = |start: i64| {
+        change(path.path(), |log| log.reset_to(start).unwrap());
+        write(path.path(), start, 1, 8 - start);
+    };
+    fill_from(6);
+    fs::create_dir(&copy).unwrap();
+    for file in fs::read_dir(&current).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    fill_from(2);
+    fs::remove_dir_all(&current).unwrap();
+    fs::rename(&copy, &current).unwrap();
+    let (_dir, log) = open(path.path());
+    assert!(matches!(&log, Err(StorageError::Corrupt { reason, .. }) if reason.contains("before offset 6")), "{log:?}");
+}

@@ -3,6 +3,7 @@
 //! Such a copy can be as long as the log that it replaces, so no offset or size shows the loss. Its leader epochs or its
 //! timestamps do.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use tracing::warn;
@@ -12,6 +13,7 @@ use super::epoch_rebuild::EpochRebuild;
 use super::segment_loader::SegmentLoader;
 use crate::disk::Disk;
 use crate::error::StorageError;
+use crate::metadata_files::deletion_marker;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::segment::Segment;
 
@@ -46,12 +48,13 @@ impl Checkpointed<'_> {
     }
 
     /// Restricts the scanned `epochs` to the log and saves them. Reports a possible loss if the inventory has recorded others.
+    /// The segments have the offsets from `first` to `end`.
     pub(super) fn finish_epochs(
         &self,
         loader: &SegmentLoader<'_>,
         epochs: &mut LeaderEpochs,
         deleted_end: Option<i64>,
-        end: i64,
+        Range { start: first, end }: Range<i64>,
     ) -> Result<(), StorageError> {
         // A power loss can leave an outdated checksum, which the file then does not match.
         let is_checksum_current = self.clean || !self.has_rebooted || loader.epoch_rebuild.is_none();
@@ -68,6 +71,12 @@ impl Checkpointed<'_> {
             let stored_epoch = loader.epoch_rebuild.and_then(|rebuild| rebuild.stored_epoch(last_flushed));
             if stored_epoch.is_some() && stored_epoch < epochs.epoch_for_offset(last_flushed) {
                 let reason = "some of its files were replaced by earlier ones, with other records".to_owned();
+                return Err(StorageError::Corrupt { path: loader.dir.to_owned(), position: 0, reason });
+            }
+            // A deletion records its epochs before it removes a segment. The other replicas would take this start for one.
+            let start = self.log_start_offset.max(self.recorded_start_offset.unwrap_or(i64::MAX));
+            if start < first && first < end && !deletion_marker::exists(loader.disk, loader.dir, first)? {
+                let reason = format!("it was replaced by a copy that lacks the records before offset {first}");
                 return Err(StorageError::Corrupt { path: loader.dir.to_owned(), position: 0, reason });
             }
             warn!(

@@ -311,7 +311,7 @@ pub(crate) fn open(
         let reset = open_empty(disk, dir, Some(epochs), RecoveredLog::empty(start, limits, true))?;
         return reset_to_start_offset(disk, dir, &segments, now_ms, reset);
     }
-    checkpointed.finish_epochs(&loader, &mut epochs, deleted_end, end)?;
+    checkpointed.finish_epochs(&loader, &mut epochs, deleted_end, first..end)?;
     if last_snapshot > Some(end) {
         remove_snapshots_beyond(disk, dir, end)?;
     }
