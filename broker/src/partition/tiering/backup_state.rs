@@ -170,9 +170,10 @@ impl Partition {
         self.local_retention().is_some()
     }
 
-    /// The offset below which records stay in tiered storage, so that replicas need not have them.
+    /// The offset below which replicas need no records, because those stay in tiered storage or have been deleted. A leader that
+    /// was down during a deletion may still have them.
     pub(crate) fn remote_end_offset(&self) -> i64 {
-        self.tier().filter(|_| !self.is_leaving_tier()).map_or(0, |tier| tier.end_offset)
+        self.tier().map_or(0, |tier| if self.is_leaving_tier() { tier.start_offset } else { tier.end_offset })
     }
 
     /// Whether a replica's local log may start later than the partition. Otherwise the metadata has no log start offset.
@@ -332,8 +333,9 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
-    use state::cluster::NO_LEADER;
-    use state::replica::TruncationGuard;
+    use protocol::ErrorCode;
+    use state::cluster::{BrokerIncarnation, NO_LEADER};
+    use state::replica::{FetchDecision, FollowerFetch, TruncationGuard};
 
     use super::*;
     use crate::partition::fixture::Fixture;
@@ -351,5 +353,23 @@ mod tests {
         let uploaded = PartitionBackup { is_tiered: true, ..PartitionBackup::default() };
         partition.backup.update(|fields| fields.uploaded = Some(Arc::new(uploaded)));
         assert!(reports_tiered());
+    }
+
+    /// The follower would delete each batch that it gets, and then be sent back to the start for having an empty log.
+    #[test]
+    fn leader_that_leaves_tiered_storage_sends_a_follower_no_deleted_records() {
+        let fixture = Fixture::new(0);
+        let partition = &fixture.partition;
+        let uploaded = PartitionBackup { start_offset: 5, end_offset: 9, is_tiered: true, ..Default::default() };
+        partition
+            .backup
+            .update(|fields| (fields.uploaded, fields.leaves_tier_in_steps) = (Some(uploaded.into()), true));
+        let replica = BrokerIncarnation { broker_id: 2, broker_epoch: 1 };
+        let is_moved = |offset| {
+            let fetch = FollowerFetch { replica, leader_epoch: partition.leader_epoch(), offset, last_epoch: -1 };
+            let decision = partition.on_follower_fetch(&fetch, offset);
+            decision == FetchDecision::Rejected(ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE)
+        };
+        assert_eq!([0, 4, 5].map(is_moved), [true, true, false]);
     }
 }
