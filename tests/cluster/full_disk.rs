@@ -365,8 +365,6 @@ async fn leave_tiered_storage_with_an_old_record_after_recent_ones(is_broker_1_l
     } else {
         run(&address, &turn_off);
     }
-    wait_until("the partition has left", || {
-        nodes.up.values().any(|node| node.log().contains("has left tiered storage"))
-    });
+    nodes.up[&1].await_line(&["partition has left tiered storage"]);
     assert_eq!(offset_at(&address, TOPIC, "earliest"), Some(0));
 }
