@@ -62,7 +62,12 @@ impl Fetch<'_> {
         let response = broker.send_version(&self.request(), FETCH_VERSION).await?;
         ClientError::check("a fetch", response.error_code, None)?;
         let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
-        let data = partitions.next().expect("a fetch without its partition");
+        let Some(data) = partitions.next() else {
+            // The released data has quotas.
+            assert!(response.throttle_time_ms > 0, "a fetch without its partition");
+            let (what, code) = (self.partition.to_string(), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+            return Err(ClientError::Kafka { what, code, message: None });
+        };
         ClientError::check(self.partition.to_string(), data.error_code, None).map(|()| data)
     }
 }
