@@ -1,6 +1,7 @@
 //! Turning tiered storage off must keep every record that any replica has on its disk.
 
 use std::fs;
+use std::path::Path;
 
 use test_support::backup::{await_tiered_reads, broker_command, offset_at, run, run_with_input, try_run, wait_until};
 use test_support::broker_process::BrokerProcess;
@@ -141,6 +142,57 @@ fn partition_directories_from_the_time_of_tiered_storage_do_not_outvote_the_late
     [2, 3].map(dirs).iter().for_each(|(current, earlier)| copy(earlier, current));
     nodes.restart_all();
     assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne\nf");
+}
+
+/// Rolls `events` back to the copy of a data directory at `from`. Like a volume snapshot, this keeps the identity of the files by
+/// which a broker notices a copy.
+fn roll_back(data_dir: &Path, from: &Path) {
+    copy(&from.join("events-0"), &data_dir.join("events-0"));
+    for name in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint"] {
+        fs::write(data_dir.join(name), fs::read(from.join(name)).unwrap_or_default()).unwrap();
+    }
+    let inventory = data_dir.join("ottla-partition-inventory");
+    fs::write(&inventory, fs::read_to_string(&inventory).unwrap().split_inclusive('\n').next().unwrap()).unwrap();
+}
+
+#[test]
+fn snapshots_from_the_time_of_tiered_storage_do_not_outvote_the_latest_disk() {
+    const NOTICED: &str = "the log is a copy from when the topic was tiered";
+    for record in ["", "\ng"] {
+        let store = FakeS3::start(1);
+        let (mut nodes, address) = start(&store);
+        run_with_input(&address, "produce events", "f\n");
+        let (data_dirs, scratch) = (nodes.data_dirs(), tempfile::tempdir().unwrap());
+        for id in [2, 3] {
+            nodes.up[&id].pause();
+            copy(&data_dirs[&id], &scratch.path().join(id.to_string()));
+            nodes.up[&id].resume();
+        }
+        run(&address, TURN_OFF);
+        await_line(&nodes, FINISHED);
+        run_with_input(&address, "produce events", record.trim());
+        (2..=4).for_each(|id| nodes.kill(id));
+        [2, 3].iter().for_each(|id| roll_back(&data_dirs[id], &scratch.path().join(id.to_string())));
+        nodes.restart_all();
+        await_in_sync(&address, "events", 3);
+        let noticed: Vec<_> = (2..=4).filter(|id| nodes.up[id].log().contains(NOTICED)).collect();
+        assert_failovers_keep_records(&mut nodes, &address, &format!("c\nd\ne\nf{record}"));
+        assert_eq!(noticed, [2, 3]);
+    }
+}
+
+/// Broker 4 keeps the log from which it has evicted records.
+#[test]
+fn deletion_after_the_end_of_tiered_storage_is_not_taken_for_an_eviction() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    let marker = nodes.data_dirs()[&4].join("events-0/evicted");
+    run(&address, TURN_OFF);
+    await_line(&nodes, FINISHED);
+    assert!(marker.exists());
+    run(&address, "topic purge events --partition 0 --before 3");
+    assert!(!marker.exists());
+    assert_failovers_keep_records(&mut nodes, &address, "d\ne");
 }
 
 #[test]

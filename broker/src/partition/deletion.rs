@@ -62,10 +62,18 @@ impl Partition {
         permit(self, deletion)
     }
 
+    fn prepare_trim(&self, below: i64, trim: Trim) -> Result<(), StorageError> {
+        self.permit_trim(self.log(), below, trim)?;
+        if below > self.log().log_start_offset() {
+            self.record_eviction(matches!(trim, Trim::Eviction));
+        }
+        Ok(())
+    }
+
     /// Advances the log start offset, and returns the new one.
     pub(super) fn trim_to(&self, offset: i64, trim: Trim) -> Result<i64, StorageError> {
         let log = self.log();
-        self.permit_trim(log, offset, trim)?;
+        self.prepare_trim(offset, trim)?;
         log.advance_log_start_offset(offset, wall_ms())
     }
 
@@ -73,7 +81,7 @@ impl Partition {
     pub(super) fn trim_segments(&self, end_offset: i64, trim: Trim) -> Result<u64, StorageError> {
         let log = self.log();
         let _eviction = lock(&self.backup.eviction);
-        self.permit_trim(log, end_offset, trim)?;
+        self.prepare_trim(end_offset, trim)?;
         log.delete_segments_below(end_offset)
     }
 
@@ -89,7 +97,7 @@ impl Partition {
         let log = self.log();
         let below = log.expired_end_offset(config, now_ms).min(end_offset());
         let _eviction = lock(&self.backup.eviction);
-        self.permit_trim(log, below, trim)?;
+        self.prepare_trim(below, trim)?;
         log.apply_retention_below(config, below, now_ms)
     }
 
@@ -120,7 +128,9 @@ impl Partition {
     pub(super) fn skip_to(&self, source_start: i64, producers: &Bytes) -> Result<(), StorageError> {
         let log = self.log();
         permit(self, Deletion::Overtaken { source_start, log_end: log.log_end_offset() })?;
-        log.reset_with_producers(source_start, (!producers.is_empty()).then_some(producers))
+        log.reset_with_producers(source_start, (!producers.is_empty()).then_some(producers))?;
+        self.record_eviction(self.tier().is_some_and(|tier| tier.start_offset < source_start));
+        Ok(())
     }
 
     /// Empties the log and continues at the end of tiered storage.
@@ -132,7 +142,9 @@ impl Partition {
             self.save_committed_tail(tiered_end);
         }
         self.lower_high_watermark(tiered_end);
-        log.reset_to(tiered_end)
+        log.reset_to(tiered_end)?;
+        self.record_eviction(true);
+        Ok(())
     }
 
     /// Deletes the log of a replica that `image` no longer assigns to this broker, unless it may have records that no other

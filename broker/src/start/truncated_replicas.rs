@@ -1,9 +1,9 @@
-//! Finishes crash recovery by telling the controller which replicas it may have shortened, and which would not
-//! recognize the retry of a tiered batch.
+//! Finishes crash recovery by telling the controller which replicas it may have shortened, which would not
+//! recognize the retry of a tiered batch, and which were rolled back to when their partition was tiered.
 
 use std::sync::Arc;
 
-use state::cluster::{Loss, MetadataVersion};
+use state::cluster::{Image, Loss, MetadataVersion};
 use tracing::{debug, warn};
 
 use super::BrokerError;
@@ -32,11 +32,30 @@ pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
     {
         report_loss(quorum, cluster.incarnation(), truncated, Loss::Unflushed).await?;
     }
+    report_tiered_copies(cluster, &image).await?;
     for dir in partitions.dirs().iter().filter(|dir| dir.is_online()) {
         // After a failure, as on a full disk, the next start only assumes more than happened.
         if let Err(error) = dir.log_dir.forget_truncations().and_then(|()| dir.log_dir.record_boot_id()) {
             debug!(%error, "cannot record that recovery has finished");
         }
+    }
+    Ok(())
+}
+
+/// The other replicas would take the start of such a log for a deletion.
+async fn report_tiered_copies(cluster: &Cluster, image: &Image) -> Result<(), BrokerError> {
+    let copies = image.topics().flat_map(|topic| {
+        replicated_partitions(topic, cluster.node_id()).filter_map(|local| {
+            let partition = cluster.partitions().get_open(local.topic_id, local.partition.index)?;
+            partition.predates_tier_exit(topic.partition(local.partition.index)?).then_some((local, partition))
+        })
+    });
+    let (replicas, partitions): (Vec<_>, Vec<_>) = copies.unzip();
+    report_loss(cluster.quorum(), cluster.incarnation(), replicas, Loss::Partial).await?;
+    for partition in partitions {
+        warn!(%partition, "the log is a copy from when the topic was tiered; missing records will be fetched from other brokers");
+        // The metadata has the loss until this replica is in sync again.
+        partition.record_eviction(false);
     }
     Ok(())
 }

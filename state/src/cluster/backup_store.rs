@@ -202,7 +202,7 @@ impl Image {
             backup.advance_start(current.start_offset, current.start_position);
         }
         if current.is_tiered && !backup.is_tiered && self.metadata_version >= MetadataVersion::V4 {
-            self.leave_tier(commit.partition, current.end_offset)?;
+            self.leave_tier(commit.partition, backup.start_offset, current.end_offset)?;
         }
         self.partition_backups.insert(commit.partition, Arc::new(backup));
         Ok(())

@@ -15,9 +15,9 @@ impl Image {
         })
     }
 
-    pub(super) fn leave_tier(&mut self, id: PartitionId, tiered_end: i64) -> Result<(), ApiError> {
+    pub(super) fn leave_tier(&mut self, id: PartitionId, log_start: i64, tiered_end: i64) -> Result<(), ApiError> {
         self.update_leaving_partition(id, |state| {
-            state.kept_from = None;
+            state.left_tier_at = state.kept_from.take().and(Some(log_start));
             state.evicted_below = state.evicted_below.max(Some(tiered_end));
         })
     }

@@ -14,6 +14,8 @@ use crate::producers::{ProducerStates, remove_snapshots_except};
 
 /// A file that shows that the snapshots beside it lack the producers of the batches before the first segment.
 const INCOMPLETE_PRODUCERS_FILE: &str = "incomplete-producers";
+/// A file that shows that the records before the log start offset were left to tiered storage, and not deleted.
+const EVICTED_FILE: &str = "evicted";
 
 /// How much of a tiered log stays on disk. `None` means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,18 +67,47 @@ impl PartitionLog {
     /// Keeps [`PartitionLog::lacks_tiered_producers`] through a restart, because the next snapshot would hide the loss. Call
     /// this when a replica with a directory is opened.
     pub(crate) fn remember_lacking_producers(&self) -> Result<(), StorageError> {
-        let (disk, path) = (&*self.shared.disk, self.dir.join(INCOMPLETE_PRODUCERS_FILE));
         if self.lacks_tiered_producers() {
-            // The name counts, even on a full disk. The text keeps a cleanup of empty files from removing it.
-            let explain = |file: Arc<dyn DiskFile>| _ = file.write_at(b"The broker removes this file.\n", 0);
-            if let Err(error) = disk.open(&path, true).map(explain).and_then(|()| disk.sync_dir(&self.dir)) {
+            if let Err(error) = self.create_marker(INCOMPLETE_PRODUCERS_FILE) {
                 warn!(partition = %self.partition, %error, "cannot record that producer state is missing; check the disk");
             }
         } else if self.log_start_offset() > 0 {
-            let marker = read_file(disk, &path).map_err(StorageError::io("read", &path))?;
-            self.lacks_tiered_producers.store(marker.is_some(), Ordering::Release);
+            self.lacks_tiered_producers.store(self.has_marker(INCOMPLETE_PRODUCERS_FILE)?, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// What [`PartitionLog::set_evicted`] has recorded last. Blocks on disk I/O.
+    pub fn is_evicted(&self) -> Result<bool, StorageError> {
+        self.has_marker(EVICTED_FILE)
+    }
+
+    /// Records durably whether the log start offset results from an eviction. Blocks on disk I/O.
+    pub fn set_evicted(&self, is_evicted: bool) -> Result<(), StorageError> {
+        let writer = lock(&self.writer);
+        self.check_open()?;
+        if !writer.has_dir || self.is_evicted()? == is_evicted {
+            return Ok(());
+        }
+        if is_evicted {
+            return self.create_marker(EVICTED_FILE);
+        }
+        let disk = &*self.shared.disk;
+        remove_file(disk, &self.dir.join(EVICTED_FILE))?;
+        disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
+    }
+
+    fn create_marker(&self, name: &str) -> Result<(), StorageError> {
+        let (disk, path) = (&*self.shared.disk, self.dir.join(name));
+        // The name counts, even on a full disk. The text keeps a cleanup of empty files from removing it.
+        let explain = |file: Arc<dyn DiskFile>| _ = file.write_at(b"The broker removes this file.\n", 0);
+        disk.open(&path, true).map(explain).map_err(StorageError::io("create", &path))?;
+        disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
+    }
+
+    fn has_marker(&self, name: &str) -> Result<bool, StorageError> {
+        let path = self.dir.join(name);
+        Ok(read_file(&*self.shared.disk, &path).map_err(StorageError::io("read", &path))?.is_some())
     }
 
     /// Ends [`PartitionLog::lacks_tiered_producers`]. Without tiered storage, the batches before the first segment are gone.

@@ -1,5 +1,8 @@
 //! What a replica knows about its own log while and after its partition leaves tiered storage.
 
+use state::cluster::PartitionState;
+use tracing::debug;
+
 use crate::mutex::lock;
 use crate::partition::Partition;
 
@@ -15,6 +18,23 @@ impl Partition {
         let _eviction = self.backup.eviction.try_lock().ok()?;
         let is_settled = self.log_end_offset() >= tier.end_offset && !self.has_unsaved_log_start();
         is_settled.then(|| self.log().log_start_offset())
+    }
+
+    /// Records in the partition's directory why the log starts where it does, so that a disk snapshot says so too. Evicting is
+    /// the remedy for a full disk, so a failure does not stop it, and the next one tries again. Blocks on the disk.
+    pub(crate) fn record_eviction(&self, is_evicted: bool) {
+        if let Err(error) = self.log().set_evicted(is_evicted) {
+            debug!(partition = %self, %error, "cannot record whether the log has evicted records");
+        }
+    }
+
+    /// Whether this log has evicted records that every replica had when the partition left tiered storage. The disk was then
+    /// rolled back, and nothing else shows that if the broker has not restarted in between. Blocks on the disk.
+    pub(crate) fn predates_tier_exit(&self, state: &PartitionState) -> bool {
+        let Some((log_start, tiered_end)) = state.left_tier_at.zip(state.evicted_below) else { return false };
+        self.tier().is_none()
+            && (log_start + 1..=tiered_end).contains(&self.log().log_start_offset())
+            && self.log().is_evicted().unwrap_or(true)
     }
 
     /// Whether this log lacks records because it dates from when the partition was tiered, as a restored copy may. Only the
