@@ -15,7 +15,7 @@ async fn find(context: &Context, request: &TieredEndRequest) -> Result<TieredEnd
     let partition = context.broker.partitions().leader_by_id(request.topic_id, request.partition)?;
     partition.check_leader_epoch(request.leader_epoch)?;
     partition.tier().ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
-    let offset = partition.remote_end_offset().max(partition.log().log_start_offset());
+    let offset = partition.replication_start_offset().max(partition.log().log_start_offset());
     let snapshot = disk_pool::run(WriterClass::Followers, move || partition.log().producer_snapshot_at(offset)).await;
     let producer_snapshot = snapshot.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?.into();
     Ok(TieredEndResponse { error_code: ErrorCode::NONE, offset, producer_snapshot })

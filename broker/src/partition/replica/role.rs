@@ -311,7 +311,7 @@ impl Partition {
     /// Validates a follower's fetch on arrival and records the follower's position.
     pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
         // A follower without records, or behind the local log, skips what tiered storage has.
-        let tiered_end = self.remote_end_offset();
+        let tiered_end = self.replication_start_offset();
         let is_moved =
             fetch.offset < self.log().log_start_offset() || fetch.last_epoch < 0 && fetch.offset < tiered_end;
         if is_moved && self.tier().is_some() && self.is_leader() && fetch.leader_epoch == self.leader_epoch() {

@@ -172,7 +172,7 @@ impl Partition {
 
     /// The offset below which replicas need no records, because those stay in tiered storage or have been deleted. A leader that
     /// was down during a deletion may still have them.
-    pub(crate) fn remote_end_offset(&self) -> i64 {
+    pub(crate) fn replication_start_offset(&self) -> i64 {
         self.tier().map_or(0, |tier| if self.is_leaving_tier() { tier.start_offset } else { tier.end_offset })
     }
 
@@ -189,7 +189,7 @@ impl Partition {
 
     /// The offset below which a topic with `remote.storage.enable` may remove local segments.
     pub(in crate::partition) fn evictable_end_offset(&self) -> i64 {
-        let uploaded_offset = self.remote_end_offset();
+        let uploaded_offset = self.replication_start_offset();
         self.tier_check().map_or(uploaded_offset, |check| check.next_offset.min(uploaded_offset))
     }
 

@@ -6,7 +6,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "segment-evicted-before-upload",
         file: "broker/src/partition/tiering/backup_state.rs",
-        find: "let uploaded_offset = self.remote_end_offset();",
+        find: "let uploaded_offset = self.replication_start_offset();",
         replace: "let uploaded_offset = self.tier().map_or(0, |_| i64::MAX);",
         package: "ottla",
         target: "backup",
