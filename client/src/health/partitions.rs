@@ -186,8 +186,8 @@ fn remedy(election: Option<&str>, down: &[i32], lagging: &[i32]) -> String {
     match (down, election) {
         ([], None) if lagging.is_empty() => "check the controller's log".to_owned(),
         ([], Some(election)) => format!(
-            "find the cause in the controller's log; as a last resort, accept the loss of records with `{election}`, for \
-             each partition"
+            "find the cause in the logs of the replicas' brokers; as a last resort, accept the loss of records with \
+             `{election}`, for each partition"
         ),
         (_, Some(election)) => format!(
             "{restart}; {replace}, and accept the loss of its records with `{election}`, for each partition that stays \
