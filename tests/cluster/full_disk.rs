@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -334,12 +335,27 @@ async fn nearly_full_leader_that_leaves_tiered_storage_expires_no_record_that_it
     leave_tiered_storage_with_an_old_record_after_recent_ones(true).await;
 }
 
-/// Only broker 1 has the recent records.
-async fn leave_tiered_storage_with_an_old_record_after_recent_ones(is_broker_1_late: bool) {
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_by_size_frees_a_leader_that_leaves_tiered_storage_without_the_earliest_replica() {
     let bucket = tempfile::tempdir().unwrap();
-    let url = format!("ottla.bucket=file://{}", bucket.path().display());
+    let (mut nodes, address) = start_with_leader_at_the_tiered_end(bucket.path()).await;
+    nodes.stop(1);
+    std::fs::rename(bucket.path().join("bucket"), bucket.path().join("away")).unwrap();
+    std::fs::write(bucket.path().join("bucket"), "").unwrap();
+    let settings = "remote.storage.enable=false remote.log.delete.on.disable=true segment.bytes=1048576";
+    run(&address, &format!("config set --topic {TOPIC} {settings} retention.bytes={}", 10 * RECORD_BYTES));
+    produce(&nodes, 20).await;
+    fill_until_free(&nodes, 7 << 20);
+    nodes.up[&SMALL_DISK_NODE].await_line(&["deleted expired records", "the disk is nearly full"]);
+    // The last ten records are within the limit.
+    assert_eq!(offset_at(&address, TOPIC, "earliest"), Some(14));
+}
+
+/// Only broker 1 has the first four records on disk, and the broker with the small disk leads.
+async fn start_with_leader_at_the_tiered_end(dir: &Path) -> (TestCluster, String) {
+    let url = format!("ottla.bucket=file://{}/bucket", dir.display());
     let settings = [&*url, "log.retention.check.interval.ms=100"];
-    let mut nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
+    let nodes = TestCluster::prepared_with(3, with_separate_metadata).start_all(3, &settings);
     let address = nodes.up[&SMALL_DISK_NODE].address.clone();
     create_partition(&nodes, &[1]).await;
     run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=true"));
@@ -348,6 +364,12 @@ async fn leave_tiered_storage_with_an_old_record_after_recent_ones(is_broker_1_l
     reassign(&address, TOPIC, &[SMALL_DISK_NODE, 1, 3]);
     run(&address, "kafka-leader-election --election-type preferred --all-topic-partitions");
     assert_eq!(offset_at(&address, TOPIC, "earliest-local"), Some(4));
+    (nodes, address)
+}
+
+async fn leave_tiered_storage_with_an_old_record_after_recent_ones(is_broker_1_late: bool) {
+    let bucket = tempfile::tempdir().unwrap();
+    let (mut nodes, address) = start_with_leader_at_the_tiered_end(bucket.path()).await;
     let turn_off = format!("config set --topic {TOPIC} remote.storage.enable=false remote.log.delete.on.disable=true");
     if is_broker_1_late {
         nodes.stop(1);
