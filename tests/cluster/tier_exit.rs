@@ -12,6 +12,8 @@ use crate::test_cluster::TestCluster;
 
 const TURN_OFF: &str = "config set --topic events remote.storage.enable=false remote.log.delete.on.disable=true";
 const FINISHED: &str = "partition has left tiered storage";
+const NOTICED: &str = "the log is a copy from when the topic was tiered";
+const MARKER: &str = "events-0/tiered";
 const UNFINISHED: &str = "needs tiered storage until";
 
 /// Starts a cluster whose controller 1 has no replica of `events`. Only the bucket has the records `a` and `b`. Broker 4 has
@@ -157,7 +159,6 @@ fn roll_back(data_dir: &Path, from: &Path) {
 
 #[test]
 fn snapshots_from_the_time_of_tiered_storage_do_not_outvote_the_latest_disk() {
-    const NOTICED: &str = "the log is a copy from when the topic was tiered";
     for record in ["", "\ng"] {
         let store = FakeS3::start(1);
         let (mut nodes, address) = start(&store);
@@ -173,12 +174,45 @@ fn snapshots_from_the_time_of_tiered_storage_do_not_outvote_the_latest_disk() {
         run_with_input(&address, "produce events", record.trim());
         (2..=4).for_each(|id| nodes.kill(id));
         [2, 3].iter().for_each(|id| roll_back(&data_dirs[id], &scratch.path().join(id.to_string())));
+        nodes.restart_some(&[2, 3]);
+        let is_marked = [2, 3].map(|id| data_dirs[&id].join(MARKER).exists());
         nodes.restart_all();
         await_in_sync(&address, "events", 3);
         let noticed: Vec<_> = (2..=4).filter(|id| nodes.up[id].log().contains(NOTICED)).collect();
         assert_failovers_keep_records(&mut nodes, &address, &format!("c\nd\ne\nf{record}"));
         assert_eq!(noticed, [2, 3]);
+        assert_eq!(is_marked, [true, true], "a snapshot from before the repair is a copy too");
     }
+}
+
+#[test]
+fn snapshot_from_before_tiered_storage_was_enabled_again_is_fetched_again() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    let (data_dir, scratch) = (nodes.data_dirs().remove(&2).unwrap(), tempfile::tempdir().unwrap());
+    let snapshot = scratch.path().join("snapshot");
+    nodes.up[&2].pause();
+    copy(&data_dir, &snapshot);
+    nodes.up[&2].resume();
+    run(&address, TURN_OFF);
+    await_line(&nodes, FINISHED);
+    store.set_mode(Mode::RefusingSlices);
+    run(&address, "config set --topic events remote.storage.enable=true");
+    wait_until("the partition is tiered", || data_dir.join(MARKER).exists());
+    nodes.kill(2);
+    roll_back(&data_dir, &snapshot);
+    nodes.restart_all();
+    assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne");
+}
+
+/// An earlier release writes no marker, and neither does a disk without free inodes.
+#[test]
+fn missing_marker_of_a_tiered_log_is_written_without_another_eviction() {
+    let store = FakeS3::start(1);
+    let (nodes, _) = start(&store);
+    let marker = nodes.data_dirs()[&4].join(MARKER);
+    fs::remove_file(&marker).unwrap();
+    wait_until("the marker is back", || marker.exists());
 }
 
 /// Broker 4 keeps the log from which it has evicted records.
@@ -186,10 +220,10 @@ fn snapshots_from_the_time_of_tiered_storage_do_not_outvote_the_latest_disk() {
 fn deletion_after_the_end_of_tiered_storage_is_not_taken_for_an_eviction() {
     let store = FakeS3::start(1);
     let (mut nodes, address) = start(&store);
-    let marker = nodes.data_dirs()[&4].join("events-0/evicted");
+    let marker = nodes.data_dirs()[&4].join(MARKER);
+    assert!(marker.exists());
     run(&address, TURN_OFF);
     await_line(&nodes, FINISHED);
-    assert!(marker.exists());
     run(&address, "topic purge events --partition 0 --before 3");
     assert!(!marker.exists());
     assert_failovers_keep_records(&mut nodes, &address, "d\ne");

@@ -65,7 +65,7 @@ impl Partition {
     fn prepare_trim(&self, below: i64, trim: Trim) -> Result<(), StorageError> {
         self.permit_trim(self.log(), below, trim)?;
         if below > self.log().log_start_offset() {
-            self.record_eviction(matches!(trim, Trim::Eviction));
+            self.mark_tiered(self.may_evict());
         }
         Ok(())
     }
@@ -129,7 +129,7 @@ impl Partition {
         let log = self.log();
         permit(self, Deletion::Overtaken { source_start, log_end: log.log_end_offset() })?;
         log.reset_with_producers(source_start, (!producers.is_empty()).then_some(producers))?;
-        self.record_eviction(self.tier().is_some_and(|tier| tier.start_offset < source_start));
+        self.on_reset_by_leader(source_start);
         Ok(())
     }
 
@@ -143,7 +143,7 @@ impl Partition {
         }
         self.lower_high_watermark(tiered_end);
         log.reset_to(tiered_end)?;
-        self.record_eviction(true);
+        self.mark_tiered(true);
         Ok(())
     }
 

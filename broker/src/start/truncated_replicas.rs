@@ -44,20 +44,15 @@ pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
 
 /// The other replicas would take the start of such a log for a deletion.
 async fn report_tiered_copies(cluster: &Cluster, image: &Image) -> Result<(), BrokerError> {
-    let copies = image.topics().flat_map(|topic| {
-        replicated_partitions(topic, cluster.node_id()).filter_map(|local| {
-            let partition = cluster.partitions().get_open(local.topic_id, local.partition.index)?;
-            partition.predates_tier_exit(topic.partition(local.partition.index)?).then_some((local, partition))
-        })
+    let mut copies: Vec<_> = image.topics().flat_map(|topic| replicated_partitions(topic, cluster.node_id())).collect();
+    copies.retain(|local| {
+        let open = cluster.partitions().get_open(local.topic_id, local.partition.index);
+        open.is_some_and(|open| open.predates_tier_exit())
     });
-    let (replicas, partitions): (Vec<_>, Vec<_>) = copies.unzip();
-    report_loss(cluster.quorum(), cluster.incarnation(), replicas, Loss::Partial).await?;
-    for partition in partitions {
-        warn!(%partition, "the log is a copy from when the topic was tiered; missing records will be fetched from other brokers");
-        // The metadata has the loss until this replica is in sync again.
-        partition.record_eviction(false);
+    for local in &copies {
+        warn!(partition = %local.partition, "the log is a copy from when the topic was tiered; missing records will be fetched from other brokers");
     }
-    Ok(())
+    report_loss(cluster.quorum(), cluster.incarnation(), copies, Loss::Partial).await
 }
 
 fn lacks_tiered_producers(partition: &Partition) -> bool {

@@ -51,8 +51,8 @@ pub struct PartitionState {
     /// this offset. Recorded from metadata version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_below: Option<i64>,
-    /// Where all replicas started when tiered storage was last disabled, if there were several. One that has evicted more is
-    /// an older copy. Recorded from metadata version 4.
+    /// Where all replicas started when tiered storage was last disabled. One that has evicted more is an older copy.
+    /// Recorded from metadata version 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_tier_at: Option<i64>,
     /// The state for electing a leader by comparing the logs of replicas outside the ISR and ELR. Recorded from

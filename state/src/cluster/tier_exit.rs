@@ -17,7 +17,7 @@ impl Image {
 
     pub(super) fn leave_tier(&mut self, id: PartitionId, log_start: i64, tiered_end: i64) -> Result<(), ApiError> {
         self.update_leaving_partition(id, |state| {
-            state.left_tier_at = state.kept_from.take().and(Some(log_start));
+            (state.kept_from, state.left_tier_at) = (None, Some(log_start));
             state.evicted_below = state.evicted_below.max(Some(tiered_end));
         })
     }

@@ -70,6 +70,8 @@ fn partition_stays_tiered_if_the_setting_is_enabled_again_before_its_leader_has_
         assert_eq!(change(&mut image, BackupChange::Commit(Box::new(exit.clone()))), !is_enabled);
         let state = &image.topic("t").unwrap().partitions[0];
         assert_eq!((state.kept_from, state.evicted_below), (None, evicted_below));
+        // Nothing was kept in steps, as for a single replica. Others may be added later.
+        assert_eq!(state.left_tier_at, (!is_enabled).then_some(0));
     }
 }
 

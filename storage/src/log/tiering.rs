@@ -14,8 +14,8 @@ use crate::producers::{ProducerStates, remove_snapshots_except};
 
 /// A file that shows that the snapshots beside it lack the producers of the batches before the first segment.
 const INCOMPLETE_PRODUCERS_FILE: &str = "incomplete-producers";
-/// A file that shows that the records before the log start offset were left to tiered storage, and not deleted.
-const EVICTED_FILE: &str = "evicted";
+/// A file that shows that the records before the log start offset may have been left to tiered storage, and not deleted.
+const TIERED_FILE: &str = "tiered";
 
 /// How much of a tiered log stays on disk. `None` means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,23 +77,23 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// What [`PartitionLog::set_evicted`] has recorded last. Blocks on disk I/O.
-    pub fn is_evicted(&self) -> Result<bool, StorageError> {
-        self.has_marker(EVICTED_FILE)
+    /// What [`PartitionLog::mark_tiered`] has recorded last. Blocks on disk I/O.
+    pub fn is_marked_tiered(&self) -> Result<bool, StorageError> {
+        self.has_marker(TIERED_FILE)
     }
 
-    /// Records durably whether the log start offset results from an eviction. Blocks on disk I/O.
-    pub fn set_evicted(&self, is_evicted: bool) -> Result<(), StorageError> {
+    /// Records durably whether the log start offset may result from an eviction. Blocks on disk I/O.
+    pub fn mark_tiered(&self, is_tiered: bool) -> Result<(), StorageError> {
         let writer = lock(&self.writer);
         self.check_open()?;
-        if !writer.has_dir || self.is_evicted()? == is_evicted {
+        if !writer.has_dir || self.is_marked_tiered()? == is_tiered {
             return Ok(());
         }
-        if is_evicted {
-            return self.create_marker(EVICTED_FILE);
+        if is_tiered {
+            return self.create_marker(TIERED_FILE);
         }
         let disk = &*self.shared.disk;
-        remove_file(disk, &self.dir.join(EVICTED_FILE))?;
+        remove_file(disk, &self.dir.join(TIERED_FILE))?;
         disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
     }
 

@@ -33,6 +33,8 @@ pub enum Mode {
     Denying,
     /// Like `Denying`, except for reads and listings.
     ReadOnly,
+    /// Like `Denying`, but only for uploads of slices.
+    RefusingSlices,
     /// Like `Healthy` until it has stored the marker of a restore, and then `ReadOnly`.
     ReadOnlyAfterMarker,
     /// Like `Healthy`, but requires a checksum with every upload, as a bucket with Object Lock does.
@@ -148,10 +150,15 @@ fn handle(state: &Mutex<State>, request: Request) -> Response {
     match mode {
         Mode::Discarding if request.body.len() > 1 << 20 => Response::new(200, &[ETAG], ""),
         Mode::ReadOnly if request.method != "GET" => error(403, "AccessDenied"),
+        Mode::RefusingSlices if request.method == "PUT" && request.path.contains("/slices/") => {
+            error(403, "AccessDenied")
+        }
         Mode::Locked if request.method == "PUT" && request.header("x-amz-checksum-sha256").is_none() => {
             error(400, "InvalidRequest")
         }
-        Mode::Discarding | Mode::Healthy | Mode::Locked | Mode::ReadOnly => lock(state).apply(request),
+        Mode::Discarding | Mode::Healthy | Mode::Locked | Mode::ReadOnly | Mode::RefusingSlices => {
+            lock(state).apply(request)
+        }
         Mode::ReadOnlyAfterMarker => {
             let mut state = lock(state);
             if request.method == "PUT" && request.path.contains("-restore-") {

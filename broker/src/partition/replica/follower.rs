@@ -281,7 +281,7 @@ impl Partition {
             log.last_epoch = self.log().epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
         }
         let mut summary = log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch));
-        summary.is_tiered = self.tier().is_some();
+        summary.is_tiered = self.tier().is_some() && !self.may_have_evicted_too_much();
         // Leave out the epochs of the compacted part, because a wrong one would make a complete log look diverged.
         let known_from = self.log().gaps_end_offset().min(log.end - 1);
         summary.epochs.drain(..summary.epochs.partition_point(|entry| entry.start <= known_from).saturating_sub(1));

@@ -34,9 +34,13 @@ pub(super) struct Fields {
     leaves_tier_in_steps: bool,
     /// See [`state::cluster::PartitionState::evicted_below`].
     pub(super) evicted_below: Option<i64>,
+    /// See [`state::cluster::PartitionState::left_tier_at`].
+    pub(super) left_tier_at: Option<i64>,
+    /// Whether that image has this replica in the ISR.
+    pub(super) is_in_sync: bool,
     /// Whether that image says that this replica has lost records, or is an older copy.
     pub(super) has_reported_loss: bool,
-    /// Whether this log started too late when it was first compared with a leader's.
+    /// Whether this log started too late when it was first compared with a leader's since `evicted_below` changed.
     pub(super) starts_too_late: Option<bool>,
     /// The high watermark when the latest attempt at a restore point started.
     point_start_offset: i64,
@@ -156,9 +160,15 @@ impl Partition {
         self.backup.update(|fields| {
             fields.leaves_tier_in_steps =
                 state.is_some_and(|state| state.replicas.len() > 1 || state.kept_from.is_some());
-            let loss = state.and_then(|state| state.log_election.loss_of(self.shared.replication_queues.node_id));
+            let node_id = self.shared.replication_queues.node_id;
+            let loss = state.and_then(|state| state.log_election.loss_of(node_id));
+            fields.is_in_sync = state.is_some_and(|state| state.isr.contains(&node_id));
+            fields.left_tier_at = state.and_then(|state| state.left_tier_at);
             fields.has_reported_loss = loss > Some(Loss::Unflushed);
-            fields.evicted_below = state.and_then(|state| state.evicted_below);
+            let evicted_below = state.and_then(|state| state.evicted_below);
+            if std::mem::replace(&mut fields.evicted_below, evicted_below) != evicted_below {
+                fields.starts_too_late = None;
+            }
             fields.uploaded = image.partition_backup(self.id()).cloned();
             fields.has_used_bucket = image.backup().is_some();
         });

@@ -1,8 +1,9 @@
 //! What a replica knows about its own log while and after its partition leaves tiered storage.
 
-use state::cluster::PartitionState;
-use tracing::debug;
+use storage::StorageError;
+use tracing::warn;
 
+use super::backup_state::Fields;
 use crate::mutex::lock;
 use crate::partition::Partition;
 
@@ -20,38 +21,71 @@ impl Partition {
         is_settled.then(|| self.log().log_start_offset())
     }
 
-    /// Records in the partition's directory why the log starts where it does, so that a disk snapshot says so too. Evicting is
-    /// the remedy for a full disk, so a failure does not stop it, and the next one tries again. Blocks on the disk.
-    pub(crate) fn record_eviction(&self, is_evicted: bool) {
-        if let Err(error) = self.log().set_evicted(is_evicted) {
-            debug!(partition = %self, %error, "cannot record whether the log has evicted records");
+    /// Whether the partition is tiered and is not leaving tiered storage.
+    pub(in crate::partition) fn may_evict(&self) -> bool {
+        self.tier().is_some() && !self.is_leaving_tier()
+    }
+
+    /// Records in the partition's directory whether its start may be an eviction, so that a disk snapshot says so too. Deleting
+    /// is the remedy for a full disk, so a failure does not stop it. Blocks on the disk.
+    pub(in crate::partition) fn mark_tiered(&self, is_tiered: bool) {
+        match self.log().mark_tiered(is_tiered) {
+            Ok(()) | Err(StorageError::Closed) => {}
+            Err(error) => {
+                warn!(partition = %self, %error, "failed to record whether the log is tiered; retrying with the next retention check; check the disk");
+            }
+        }
+    }
+
+    /// Notes that the log was emptied to start at its leader's choice, which fetching it again would not change.
+    pub(in crate::partition) fn on_reset_by_leader(&self, log_start: i64) {
+        lock(&self.backup.fields).starts_too_late = Some(false);
+        self.mark_tiered(self.may_evict() || self.tier().is_some_and(|tier| tier.start_offset < log_start));
+    }
+
+    /// Marks a tiered log before it needs to evict, which may be when the disk has no room for the marker. A log that is in sync
+    /// without tiered storage starts where the partition does. Blocks on the disk.
+    pub(in crate::partition) fn refresh_tiered_marker(&self) {
+        let has_left = |fields: &Fields| fields.left_tier_at.is_some() && fields.tier().is_none() && fields.is_in_sync;
+        if self.may_evict() {
+            self.mark_tiered(true);
+        } else if has_left(&lock(&self.backup.fields)) {
+            self.mark_tiered(false);
         }
     }
 
     /// Whether this log has evicted records that every replica had when the partition left tiered storage. The disk was then
     /// rolled back, and nothing else shows that if the broker has not restarted in between. Blocks on the disk.
-    pub(crate) fn predates_tier_exit(&self, state: &PartitionState) -> bool {
-        let Some((log_start, tiered_end)) = state.left_tier_at.zip(state.evicted_below) else { return false };
-        self.tier().is_none()
-            && (log_start + 1..=tiered_end).contains(&self.log().log_start_offset())
-            && self.log().is_evicted().unwrap_or(true)
+    pub(crate) fn predates_tier_exit(&self) -> bool {
+        let log_start = self.log().log_start_offset();
+        let starts_late =
+            |fields: &Fields| fields.left_tier_at.is_some_and(|start| fields.lacks_from(start, log_start));
+        let starts_late = starts_late(&lock(&self.backup.fields));
+        starts_late && self.log().is_marked_tiered().unwrap_or(true)
     }
 
-    /// Whether this log lacks records because it dates from when the partition was tiered, as a restored copy may. Only the
-    /// first comparison counts, because a follower whose disk is nearly full also deletes records by itself.
+    /// Whether this log lacks records because it dates from before the partition left tiered storage, as a restored copy may. Only
+    /// the first comparison counts, because a follower whose disk is nearly full also deletes records by itself.
     pub(crate) fn has_evicted_too_much(&self, leader_log_start: i64) -> bool {
         let mut fields = lock(&self.backup.fields);
-        let Some(evicted_below) = fields.evicted_below.filter(|_| fields.tier().is_none()) else { return false };
-        let is_too_late = || (leader_log_start + 1..=evicted_below).contains(&self.log().log_start_offset());
-        *fields.starts_too_late.get_or_insert_with(is_too_late)
+        let is_too_late = fields.lacks_from(leader_log_start, self.log().log_start_offset());
+        *fields.starts_too_late.get_or_insert(is_too_late)
     }
 
     /// Whether this replica must stay out of the ISR until it has passed [`Partition::has_evicted_too_much`].
     pub(in crate::partition) fn may_have_evicted_too_much(&self) -> bool {
         let fields = lock(&self.backup.fields);
         fields.has_reported_loss
-            && fields.tier().is_none()
             && fields.starts_too_late != Some(false)
-            && (1..=fields.evicted_below.unwrap_or(0)).contains(&self.log().log_start_offset())
+            && fields.lacks_from(0, self.log().log_start_offset())
+    }
+}
+
+impl Fields {
+    /// Whether a log that starts at `log_start` may have left records from `offset` on to tiered storage that has been given up.
+    /// If the partition is tiered again, it does not need those that have been uploaded since.
+    fn lacks_from(&self, offset: i64, log_start: i64) -> bool {
+        let needed_from = offset.max(self.tier().map_or(0, |tier| tier.end_offset));
+        log_start > needed_from && Some(log_start) <= self.evicted_below
     }
 }
