@@ -12,7 +12,7 @@ use protocol::messages::describe_configs::DescribeConfigsResource;
 use protocol::messages::{ApiVersionsRequest, CreateTopicsRequest, DescribeConfigsRequest, ProduceRequest};
 use protocol::records::BatchBuilder;
 
-use crate::limited_broker::{LimitedBroker, MIB, all_ok, in_parallel, new_topic, produce_request};
+use crate::limited_broker::{BlockingClient, LimitedBroker, MIB, all_ok, in_parallel, new_topic, produce_request};
 
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -62,12 +62,21 @@ fn large_describe_configs_requests_do_not_delay_small_requests() {
     client.send(&CreateTopicsRequest { topics: vec![new_topic("t", 1)], ..Default::default() }, 7);
     let resource = DescribeConfigsResource { resource_type: 2, resource_name: "t".into(), configuration_keys: None };
     let large = DescribeConfigsRequest { resources: vec![resource; 500], include_synonyms: true, ..Default::default() };
+    // A request that blocks a worker does so in every round. A busy machine can pause the broker or this test in any one.
+    let mut shares = [(); 5].map(|()| slowest_share(&broker, &mut client, &large));
+    shares.sort_by(f64::total_cmp);
+    assert!(shares[shares.len() / 2] < 0.25, "{shares:?}");
+    broker.assert_within_limit("DescribeConfigs");
+}
+
+/// The response time of the slowest ApiVersions, as a share of the time that other clients need for `large`.
+fn slowest_share(broker: &LimitedBroker, client: &mut BlockingClient, large: &DescribeConfigsRequest) -> f64 {
     let is_done = AtomicBool::new(false);
     let (mut slowest, started) = (Duration::ZERO, Instant::now());
     std::thread::scope(|scope| {
         scope.spawn(|| {
             // Use more clients than the broker has worker threads.
-            in_parallel(6, || assert_eq!(broker.connect().send(&large, 4).results.len(), 500));
+            in_parallel(6, || assert_eq!(broker.connect().send(large, 4).results.len(), 500));
             is_done.store(true, Ordering::Relaxed);
         });
         while !is_done.load(Ordering::Relaxed) && started.elapsed() < Duration::from_secs(300) {
@@ -77,6 +86,5 @@ fn large_describe_configs_requests_do_not_delay_small_requests() {
         }
     });
     eprintln!("the slowest ApiVersions took {slowest:?} of {:?}", started.elapsed());
-    assert!(slowest < started.elapsed() / 4, "{slowest:?} of {:?}", started.elapsed());
-    broker.assert_within_limit("DescribeConfigs");
+    slowest.div_duration_f64(started.elapsed())
 }
