@@ -205,13 +205,15 @@ fn snapshot_from_before_tiered_storage_was_enabled_again_is_fetched_again() {
     assert_failovers_keep_records(&mut nodes, &address, "c\nd\ne");
 }
 
-/// An earlier release writes no marker, and neither does a disk without free inodes.
+/// An earlier release writes no marker.
 #[test]
 fn missing_marker_of_a_tiered_log_is_written_without_another_eviction() {
     let store = FakeS3::start(1);
-    let (nodes, _) = start(&store);
+    let (mut nodes, _) = start(&store);
     let marker = nodes.data_dirs()[&4].join(MARKER);
+    nodes.stop(4);
     fs::remove_file(&marker).unwrap();
+    nodes.restart_all();
     wait_until("the marker is back", || marker.exists());
 }
 

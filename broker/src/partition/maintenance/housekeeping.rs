@@ -48,6 +48,7 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<Local
             if own_dir.log_dir.next_removal().is_some() {
                 own_dir.remove_deleted();
             }
+            worker.all_in(&own_dir).iter().for_each(|partition| partition.refresh_tiered_marker());
             if (is_retention_due || is_checkpoint_due)
                 && let Err(error) = worker.checkpoint(&own_dir)
             {

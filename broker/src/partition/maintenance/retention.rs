@@ -13,7 +13,6 @@ impl Partition {
     /// Removes the segments that exceed the topic's retention, or its local retention. With a backup, it keeps those
     /// that are not in a restore point or in tiered storage yet. Blocks on the disk.
     pub(super) fn apply_retention(&self) -> Result<usize, StorageError> {
-        self.refresh_tiered_marker();
         let Some(retention) = self.local_retention() else {
             return self.apply_retention_below(self.restorable_end_offset());
         };

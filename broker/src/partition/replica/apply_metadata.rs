@@ -98,7 +98,7 @@ impl Partitions {
     fn apply_backup_changes(&self, before: &Image, image: &Image) -> bool {
         let changed =
             image.changed_backups(before).into_iter().filter_map(|id| self.get_open(id.topic_id, id.partition));
-        changed.for_each(|partition| partition.apply_backup_state(image));
+        changed.for_each(|partition| self.apply_backup_state(image, &partition));
         let newest_point = |image: &Image| image.backup().and_then(|backup| backup.newest_point);
         if newest_point(image).is_some() && newest_point(image) != newest_point(before) {
             self.all().iter().for_each(|partition| partition.on_restore_point_completed());
@@ -147,10 +147,16 @@ impl Partitions {
         any_deleted
     }
 
+    fn apply_backup_state(&self, image: &Image, partition: &Partition) {
+        if partition.apply_backup_state(image) && partition.check_missed_tier_exit() {
+            self.request_refetch(partition, "has missed the end of tiered storage, and lacks records that were there");
+        }
+    }
+
     /// Applies the image's leader, epoch and ISR to a partition.
     pub(in crate::partition) fn assign_role(&self, image: &Image, topic: &Topic, partition: &Arc<Partition>) {
         let (_, index) = partition.key();
-        partition.apply_backup_state(image);
+        self.apply_backup_state(image, partition);
         if image.is_restoring(topic.id, self.node_id) {
             return;
         }

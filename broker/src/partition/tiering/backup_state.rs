@@ -7,6 +7,7 @@ use state::cluster::{Image, Loss, PartitionBackup, PartitionId, TRANSACTIONS_TOP
 use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, Throttler};
 use tracing::{error, warn};
 
+use super::tier_exit::TieredMarker;
 use crate::clock::wall_ms;
 use crate::config::TopicConfig;
 use crate::mutex::lock;
@@ -36,11 +37,12 @@ pub(super) struct Fields {
     pub(super) evicted_below: Option<i64>,
     /// See [`state::cluster::PartitionState::left_tier_at`].
     pub(super) left_tier_at: Option<i64>,
+    pub(super) marker: TieredMarker,
     /// Whether that image has this replica in the ISR.
     pub(super) is_in_sync: bool,
     /// Whether that image says that this replica has lost records, or is an older copy.
     pub(super) has_reported_loss: bool,
-    /// Whether this log started too late when it was first compared with a leader's since `evicted_below` changed.
+    /// Whether this log started too late when it was first compared with a leader's.
     pub(super) starts_too_late: Option<bool>,
     /// The high watermark when the latest attempt at a restore point started.
     point_start_offset: i64,
@@ -155,7 +157,9 @@ impl Partition {
         until_ms > 0 && wall_ms() < until_ms && !self.dir().space.is_scarce()
     }
 
-    pub(in crate::partition) fn apply_backup_state(&self, image: &Image) {
+    /// Returns whether the partition has left tiered storage since the previous image.
+    pub(in crate::partition) fn apply_backup_state(&self, image: &Image) -> bool {
+        let mut has_left_tier = false;
         let state = image.topic_by_id(self.topic_id).and_then(|topic| topic.partition(self.index));
         self.backup.update(|fields| {
             fields.leaves_tier_in_steps =
@@ -166,12 +170,17 @@ impl Partition {
             fields.left_tier_at = state.and_then(|state| state.left_tier_at);
             fields.has_reported_loss = loss > Some(Loss::Unflushed);
             let evicted_below = state.and_then(|state| state.evicted_below);
-            if std::mem::replace(&mut fields.evicted_below, evicted_below) != evicted_below {
-                fields.starts_too_late = None;
-            }
-            fields.uploaded = image.partition_backup(self.id()).cloned();
+            let uploaded = image.partition_backup(self.id()).cloned();
+            // It may be tiered again already.
+            has_left_tier = fields.uploaded.as_ref().is_some_and(|before| before.is_tiered)
+                && (uploaded.as_ref().is_some_and(|now| !now.is_tiered) || fields.evicted_below != evicted_below);
+            (fields.uploaded, fields.evicted_below) = (uploaded, evicted_below);
             fields.has_used_bucket = image.backup().is_some();
         });
+        if lock(&self.backup.fields).due_marker().is_some() {
+            self.dir().total_retention.request_check();
+        }
+        has_left_tier
     }
 
     /// Whether the topic has `remote.storage.enable`, or the partition [is leaving](Partition::is_leaving_tier) tiered storage.

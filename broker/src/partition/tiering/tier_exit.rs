@@ -7,6 +7,15 @@ use super::backup_state::Fields;
 use crate::mutex::lock;
 use crate::partition::Partition;
 
+/// The outcome of the latest [`Partition::mark_tiered`].
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum TieredMarker {
+    #[default]
+    Unknown,
+    Written(bool),
+    Failed,
+}
+
 impl Partition {
     /// Whether the partition is tiered only until its replicas start at the same offset. See [`state::replica::TierExitStep`].
     pub(crate) fn is_leaving_tier(&self) -> bool {
@@ -23,17 +32,20 @@ impl Partition {
 
     /// Whether the partition is tiered and is not leaving tiered storage.
     pub(in crate::partition) fn may_evict(&self) -> bool {
-        self.tier().is_some() && !self.is_leaving_tier()
+        lock(&self.backup.fields).may_evict()
     }
 
     /// Records in the partition's directory whether its start may be an eviction, so that a disk snapshot says so too. Deleting
     /// is the remedy for a full disk, so a failure does not stop it. Blocks on the disk.
     pub(in crate::partition) fn mark_tiered(&self, is_tiered: bool) {
-        match self.log().mark_tiered(is_tiered) {
-            Ok(()) | Err(StorageError::Closed) => {}
-            Err(error) => {
-                warn!(partition = %self, %error, "failed to record whether the log is tiered; retrying with the next retention check; check the disk");
+        let written = self.log().mark_tiered(is_tiered);
+        let marker = if written.is_ok() { TieredMarker::Written(is_tiered) } else { TieredMarker::Failed };
+        let previous = std::mem::replace(&mut lock(&self.backup.fields).marker, marker);
+        match written {
+            Err(error) if previous != marker && !matches!(error, StorageError::Closed) => {
+                warn!(partition = %self, %error, "failed to record whether the log is tiered; retrying; check the disk");
             }
+            _ => {}
         }
     }
 
@@ -43,15 +55,18 @@ impl Partition {
         self.mark_tiered(self.may_evict() || self.tier().is_some_and(|tier| tier.start_offset < log_start));
     }
 
-    /// Marks a tiered log before it needs to evict, which may be when the disk has no room for the marker. A log that is in sync
-    /// without tiered storage starts where the partition does. Blocks on the disk.
+    /// Blocks on the disk if the marker is outdated.
     pub(in crate::partition) fn refresh_tiered_marker(&self) {
-        let has_left = |fields: &Fields| fields.left_tier_at.is_some() && fields.tier().is_none() && fields.is_in_sync;
-        if self.may_evict() {
-            self.mark_tiered(true);
-        } else if has_left(&lock(&self.backup.fields)) {
-            self.mark_tiered(false);
-        }
+        let due = lock(&self.backup.fields).due_marker();
+        due.into_iter().for_each(|is_tiered| self.mark_tiered(is_tiered));
+    }
+
+    /// Call this when the partition has left tiered storage. Returns whether this follower had no part in that, and then keeps it
+    /// out of the ISR. A broker that applies metadata late can keep its log through a removal, the exit and a reassignment.
+    pub(in crate::partition) fn check_missed_tier_exit(&self) -> bool {
+        let has_missed = !self.is_leader() && self.predates_tier_exit();
+        lock(&self.backup.fields).starts_too_late = has_missed.then_some(true);
+        has_missed
     }
 
     /// Whether this log has evicted records that every replica had when the partition left tiered storage. The disk was then
@@ -75,13 +90,24 @@ impl Partition {
     /// Whether this replica must stay out of the ISR until it has passed [`Partition::has_evicted_too_much`].
     pub(in crate::partition) fn may_have_evicted_too_much(&self) -> bool {
         let fields = lock(&self.backup.fields);
-        fields.has_reported_loss
-            && fields.starts_too_late != Some(false)
-            && fields.lacks_from(0, self.log().log_start_offset())
+        let may_be_late = || fields.has_reported_loss && fields.lacks_from(0, self.log().log_start_offset());
+        fields.starts_too_late.unwrap_or_else(may_be_late)
     }
 }
 
 impl Fields {
+    fn may_evict(&self) -> bool {
+        self.tier().is_some() && !self.is_leaving_tier()
+    }
+
+    /// What the marker must be changed to. A tiered log gets it before it needs to evict, which may be when the disk has no room
+    /// for it. A log that is in sync without tiered storage starts where the partition does.
+    pub(super) fn due_marker(&self) -> Option<bool> {
+        let has_left = self.left_tier_at.is_some() && self.tier().is_none() && self.is_in_sync;
+        let is_tiered = self.may_evict();
+        Some(is_tiered).filter(|_| (is_tiered || has_left) && self.marker != TieredMarker::Written(is_tiered))
+    }
+
     /// Whether a log that starts at `log_start` may have left records from `offset` on to tiered storage that has been given up.
     /// If the partition is tiered again, it does not need those that have been uploaded since.
     fn lacks_from(&self, offset: i64, log_start: i64) -> bool {

@@ -2,6 +2,7 @@
 
 mod deletions;
 mod replication;
+mod tier_exit;
 
 use std::collections::BTreeMap;
 
