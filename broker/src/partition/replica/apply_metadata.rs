@@ -148,7 +148,7 @@ impl Partitions {
     }
 
     fn apply_backup_state(&self, image: &Image, partition: &Partition) {
-        if partition.apply_backup_state(image) && partition.check_missed_tier_exit() {
+        if partition.apply_backup_state(image) && partition.check_missed_tier_exit(image) {
             self.request_refetch(partition, "has missed the end of tiered storage, and lacks records that were there");
         }
     }

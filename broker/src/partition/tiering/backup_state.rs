@@ -177,9 +177,6 @@ impl Partition {
             (fields.uploaded, fields.evicted_below) = (uploaded, evicted_below);
             fields.has_used_bucket = image.backup().is_some();
         });
-        if lock(&self.backup.fields).due_marker().is_some() {
-            self.dir().total_retention.request_check();
-        }
         has_left_tier
     }
 

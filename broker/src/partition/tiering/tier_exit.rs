@@ -1,5 +1,6 @@
 //! What a replica knows about its own log while and after its partition leaves tiered storage.
 
+use state::cluster::Image;
 use storage::StorageError;
 use tracing::warn;
 
@@ -61,10 +62,13 @@ impl Partition {
         due.into_iter().for_each(|is_tiered| self.mark_tiered(is_tiered));
     }
 
-    /// Call this when the partition has left tiered storage. Returns whether this follower had no part in that, and then keeps it
+    /// Call this when the partition has left tiered storage. Returns whether this replica had no part in that, and then keeps it
     /// out of the ISR. A broker that applies metadata late can keep its log through a removal, the exit and a reassignment.
-    pub(in crate::partition) fn check_missed_tier_exit(&self) -> bool {
-        let has_missed = !self.is_leader() && self.predates_tier_exit();
+    pub(in crate::partition) fn check_missed_tier_exit(&self, image: &Image) -> bool {
+        // The role is still that of the previous image.
+        let state = image.topic_by_id(self.topic_id).and_then(|topic| topic.partition(self.index));
+        let follows = state.is_some_and(|state| state.leader != self.shared.replication_queues.node_id);
+        let has_missed = follows && self.predates_tier_exit();
         lock(&self.backup.fields).starts_too_late = has_missed.then_some(true);
         has_missed
     }
@@ -102,7 +106,7 @@ impl Fields {
 
     /// What the marker must be changed to. A tiered log gets it before it needs to evict, which may be when the disk has no room
     /// for it. A log that is in sync without tiered storage starts where the partition does.
-    pub(super) fn due_marker(&self) -> Option<bool> {
+    fn due_marker(&self) -> Option<bool> {
         let has_left = self.left_tier_at.is_some() && self.tier().is_none() && self.is_in_sync;
         let is_tiered = self.may_evict();
         Some(is_tiered).filter(|_| (is_tiered || has_left) && self.marker != TieredMarker::Written(is_tiered))

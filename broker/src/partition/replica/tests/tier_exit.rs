@@ -1,7 +1,7 @@
 //! Tests replicas that have no part in their partition's exit from tiered storage.
 
 use state::cluster::{
-    BackupChange, BackupCommit, ClusterBackup, Command, ConfigAlteration, ConfigChange, ConfigResource,
+    BackupChange, BackupCommit, ClusterBackup, Command, ConfigAlteration, ConfigChange, ConfigResource, ElectionKind,
     MetadataVersion, PartitionBackup, PartitionId, Reassignment,
 };
 
@@ -50,18 +50,26 @@ async fn start_tiered(tier: &PartitionBackup) -> TestCluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn evicted_log_that_is_assigned_again_after_the_exit_stays_out_of_the_isr_and_is_fetched_again() {
     let tier = PartitionBackup { end_offset: 2, is_tiered: true, ..PartitionBackup::default() };
-    let mut brokers = start_tiered(&tier).await;
-    // Broker 2 applies only the last of these images.
-    let late = brokers.nodes.remove(&2).unwrap();
-    leave_tier_on_broker_1(&mut brokers, &tier);
-    brokers.nodes.insert(2, late);
-    reassign(&mut brokers, &[1, 2]);
+    for was_leader in [false, true] {
+        let mut brokers = start_tiered(&tier).await;
+        if was_leader {
+            reassign(&mut brokers, &[2, 1, 3]);
+            let partitions = vec![brokers.partition(2).id()];
+            brokers.apply(&Command::ElectLeaders { kind: ElectionKind::Preferred, partitions });
+        }
+        assert_eq!(brokers.partition(2).is_leader(), was_leader);
+        // Broker 2 applies only the last of these images.
+        let late = brokers.nodes.remove(&2).unwrap();
+        leave_tier_on_broker_1(&mut brokers, &tier);
+        brokers.nodes.insert(2, late);
+        reassign(&mut brokers, &[1, 2]);
 
-    brokers.fetch(2).await;
-    brokers.partition(1).check_lagging_replicas();
-    brokers.process_isr_proposals();
-    assert_eq!(brokers.state().isr, [1]);
-    assert_eq!(brokers.nodes[&2].partitions.corrupt_replicas(), [(brokers.topic_id, 0)]);
+        brokers.fetch(2).await;
+        brokers.partition(1).check_lagging_replicas();
+        brokers.process_isr_proposals();
+        assert_eq!(brokers.state().isr, [1]);
+        assert_eq!(brokers.nodes[&2].partitions.corrupt_replicas(), [(brokers.topic_id, 0)]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
