@@ -109,7 +109,7 @@ impl Fields {
     fn due_marker(&self) -> Option<bool> {
         let has_left = self.left_tier_at.is_some() && self.tier().is_none() && self.is_in_sync;
         let is_tiered = self.may_evict();
-        Some(is_tiered).filter(|_| (is_tiered || has_left) && self.marker != TieredMarker::Written(is_tiered))
+        ((is_tiered || has_left) && self.marker != TieredMarker::Written(is_tiered)).then_some(is_tiered)
     }
 
     /// Whether a log that starts at `log_start` may have left records from `offset` on to tiered storage that has been given up.
