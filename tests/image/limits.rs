@@ -1,5 +1,6 @@
 //! Container restrictions: memory, CPU, a read-only root file system and an arbitrary user.
 
+use std::fs::DirEntry;
 use std::time::Duration;
 
 use crate::podman::{Container, ContainerSpec, READY, image, image_alone};
@@ -15,19 +16,41 @@ fn status_kib(pid: u32, field: &str) -> u64 {
     found.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-/// The CPU time in the content of /proc/PID/stat, assuming 100 ticks per second.
-fn cpu_ms(stat: &str) -> u64 {
-    let after_name = stat.rsplit_once(") ").unwrap().1;
-    let ticks = after_name.split(' ').skip(11).take(2).map(|field| field.parse::<u64>().unwrap());
-    ticks.sum::<u64>() * 10
+/// The CPU time in the content of a thread's `schedstat` file. `stat` has only ticks of 10 ms, and rounds two values down.
+fn cpu_time(schedstat: &str) -> Duration {
+    Duration::from_nanos(schedstat.split(' ').next().unwrap().parse().unwrap())
+}
+
+/// Starts a small container, and returns the CPU time that its command needs until the broker is ready.
+fn startup_cpu_time(image: &str) -> Duration {
+    // The process is runc's until it executes the image's command, and runc takes more CPU time than the broker.
+    let command = &["sh", "-c", "cat /proc/$$/schedstat; exec /opt/ottla/run"];
+    let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, environment: &[], command });
+    let runc_time = cpu_time(&container.wait_for(READY));
+    // No thread ends this soon after a start without data.
+    let threads = std::fs::read_dir(format!("/proc/{}/task", container.pid())).unwrap();
+    let read = |thread: DirEntry| cpu_time(&std::fs::read_to_string(thread.path().join("schedstat")).unwrap());
+    threads.map(Result::unwrap).map(read).sum::<Duration>() - runc_time
+}
+
+#[test]
+fn small_container_needs_little_cpu_time_to_start() {
+    let Some((image, _alone)) = image_alone() else { return };
+    // A virtual machine counts the time that its host takes away, so one start decides nothing.
+    let mut times = [(); 5].map(|()| startup_cpu_time(image));
+    times.sort();
+    println!("processor time until ready: {times:?}");
+    let median = times[times.len() / 2];
+    assert!(
+        median <= Duration::from_millis(60),
+        "{median:?} of CPU leave too little of one second at 0.1 CPU for runc"
+    );
 }
 
 #[test]
 fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     let Some((image, _alone)) = image_alone() else { return };
-    // The process is runc's until it executes the image's command, and runc takes more CPU time than the broker.
-    let command = &["sh", "-c", "cat /proc/$$/stat; exec /opt/ottla/run"];
-    let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, environment: &[], command });
+    let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, ..ContainerSpec::default() });
     let out = container.wait_for(READY);
     // The printed time includes podman's startup on a busy machine. The broker logs its own startup time.
     println!("ready {:?} after podman was asked to start it", container.started.elapsed());
@@ -35,10 +58,6 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     for line in [READY, "[KafkaServer id=1] started", "Kafka Server started"] {
         assert_eq!(out.matches(line).count(), 1, "{line}: {out}");
     }
-    let runc_ms = cpu_ms(out.lines().next().unwrap());
-    let cpu_ms = cpu_ms(&std::fs::read_to_string(format!("/proc/{}/stat", container.pid())).unwrap()) - runc_ms;
-    println!("processor time until ready: {cpu_ms} ms, after {runc_ms} ms of runc");
-    assert!(cpu_ms <= 60, "{cpu_ms} ms of CPU leave too little of one second at 0.1 CPU for runc");
     // The RSS would also count the pages of the binary, which the kernel can reclaim.
     let anonymous_kib = status_kib(container.pid(), "RssAnon:");
     println!("anonymous memory when idle: {anonymous_kib} KiB");
