@@ -137,13 +137,27 @@ impl PartitionState {
             && Some(report.log.start) <= self.evicted_below
     }
 
+    /// Whether a replica has been in sync since the last unclean election, and still has that log.
+    fn is_reconciled(&self, broker_id: i32) -> bool {
+        !self.log_election.outdated.contains(&broker_id)
+            && !self.adding.contains(&broker_id)
+            && self.log_election.loss_of(broker_id) <= Some(Loss::Unflushed)
+    }
+
+    /// Whether `report` shows that all offsets of `other` have been deleted since the last unclean election. An emptied log has no
+    /// epoch that would show it, and `other` would bring the records back and use the following offsets again.
+    fn has_deleted_past(&self, report: &LogReport, other: &LogReport) -> bool {
+        let (election, id) = (&self.log_election, report.broker_id);
+        // A replica that has lost a dispute is not listed as outdated, but as one of these.
+        let has_yet_to_rejoin = election.compared.contains(&id) || election.absent.contains(&id);
+        report.log.start > other.log.end && self.is_reconciled(id) && !has_yet_to_rejoin
+    }
+
     /// Whether `report` has records that the last unclean election gave up, in place of those that `other` has kept. Its epoch
     /// can be the higher one, if nothing has been written since.
     fn contradicts_kept_log(&self, report: &LogReport, other: &LogReport) -> bool {
         let (election, kept) = (&self.log_election, other.log.end_position());
-        let is_reconciled = !election.outdated.contains(&other.broker_id)
-            && !self.adding.contains(&other.broker_id)
-            && election.loss_of(other.broker_id) <= Some(Loss::Unflushed);
+        let is_reconciled = self.is_reconciled(other.broker_id);
         let has_kept_records = kept.end == 0 || kept.epoch >= 0 && report.log.contains(kept);
         election.outdated.contains(&report.broker_id) && !self.is_current(report) && is_reconciled && !has_kept_records
     }
@@ -222,6 +236,10 @@ impl Image {
             was_in_sync(report) || is_comparable && report.log.contains(end)
         };
         let mut best = reports.iter().filter(extends_in_sync).max_by_key(rank)?;
+        if in_sync.is_none() && self.metadata_version >= MetadataVersion::V4 {
+            let later = reports.iter().filter(|report| partition.has_deleted_past(report, best));
+            best = later.max_by_key(rank).unwrap_or(best);
+        }
         if self.has_missed_deletion(partition, best) {
             // It would bring the records back if it restarted before it has repeated the deletion.
             let can_replace = |other: &&&LogReport| {

@@ -443,6 +443,26 @@ fn log_that_was_given_up_does_not_win_against_a_replica_that_has_been_in_sync_si
 }
 
 #[test]
+fn log_that_was_emptied_since_an_unclean_election_beats_one_that_has_only_deleted_records() {
+    for (isr, leader) in [(&[1, 2, 3][..], 2), (&[1, 3], 1)] {
+        let mut cluster = Cluster::with_settings(&[1, 2, 3], &[("unclean.leader.election.enable", "true")]);
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+        [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
+        cluster.restart(3);
+        cluster.report(3, records(0));
+        let epoch = cluster.partition().leader_epoch;
+        [1, 2].into_iter().for_each(|id| cluster.restart(id));
+        cluster.alter_isr(isr);
+        cluster.alter_isr(&[3]);
+        cluster.fence(3);
+        [1, 2].into_iter().for_each(|id| cluster.restart(id));
+        cluster.report(1, log(&[(epoch, 0)], 4, 4));
+        cluster.report(2, LogSummary { start: 11, ..log(&[], 11, 11) });
+        assert_eq!(cluster.outcome(), (leader, true), "{isr:?} have been in sync");
+    }
+}
+
+#[test]
 fn only_the_current_leader_hands_over_and_only_to_an_in_sync_replica() {
     let mut cluster = Cluster::new(&[1, 2, 3], "1");
     cluster.alter_isr(&[1, 3]);
