@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use client::TopicPartition;
+use client::{ClientError, Cluster, TopicPartition};
 use protocol::records::batches;
 use simos::Trigger;
 use tokio::time::sleep;
@@ -28,6 +28,13 @@ pub(super) async fn strike(world: &World) {
     let Some(partition) = world.pick(&world.ledger().partitions(PLAIN)) else { return };
     visitor::write(world, |topic| topic == PLAIN, 20).await;
     let node = &world.any_node();
+    // A broker keeps the damaged log of a replica that was reassigned before its repair.
+    if !persist(world, "listing the replicas", async || replicas(world, &partition).await)
+        .await
+        .contains(&node.id.into())
+    {
+        return;
+    }
     let mut offsets: Vec<_> = batch_ends(world, node, &partition).into_keys().collect();
     // Damage to the last batch can look like a torn write.
     offsets.pop();
@@ -55,6 +62,12 @@ pub(super) async fn strike(world: &World) {
     }
     node.mistake.take();
     fill(None);
+}
+
+async fn replicas(world: &World, partition: &TopicPartition) -> Result<Vec<i32>, ClientError> {
+    let topic = Cluster::connect(&world.bootstrap(), "test").await?.topic(&partition.topic).await?;
+    let state = topic.partitions.iter().find(|state| state.index == partition.partition);
+    Ok(state.map(|state| state.replicas.clone()).unwrap_or_default())
 }
 
 /// Lets the repair run for a while. Half of the time, the broker then crashes at a rename, such as those of a split.
