@@ -158,7 +158,7 @@ impl PartitionState {
     fn contradicts_kept_log(&self, report: &LogReport, other: &LogReport) -> bool {
         let (election, kept) = (&self.log_election, other.log.end_position());
         let is_reconciled = self.is_reconciled(other.broker_id);
-        let has_kept_records = kept.end == 0 || kept.epoch >= 0 && report.log.contains(kept);
+        let has_kept_records = kept.end == 0 || report.log.is_known_to_contain(kept);
         election.outdated.contains(&report.broker_id) && !self.is_current(report) && is_reconciled && !has_kept_records
     }
 

@@ -82,6 +82,11 @@ impl LogSummary {
         }
     }
 
+    /// Like [`LogSummary::contains`], but false if the epoch at `position` is unknown on either side.
+    pub(super) fn is_known_to_contain(&self, position: LogPosition) -> bool {
+        position.epoch >= 0 && position.end <= self.end && self.position_at(position.end) == position
+    }
+
     /// Whether some epoch reaches `end` in both logs. Both have then copied the offsets below `end` from that epoch's leader.
     pub(super) fn matches_up_to(&self, end: i64, other: &LogSummary) -> bool {
         self.epochs_reaching(end).any(|epoch| other.epochs_reaching(end).any(|other_epoch| other_epoch == epoch))

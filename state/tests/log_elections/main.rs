@@ -424,6 +424,8 @@ fn log_that_was_given_up_does_not_win_against_a_replica_that_has_been_in_sync_si
         (log(&[(1, 0)], 10, 10), &kept, 2),
         (log(&[(0, 0), (1, 10)], 30, 30), &kept, 2),
         (log(&[(1, 0)], 10, 10), &emptied, 2),
+        // Its summary does not reach back to the end of the other.
+        (log(&[(1, 25)], 30, 30), &kept, 2),
         // It has all that the other has.
         (log(&[(0, 0)], 30, 30), &kept, 1),
     ] {
