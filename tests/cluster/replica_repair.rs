@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::acked_record_checks::check_replicas;
 use crate::test_cluster::{TestCluster, create_assigned_topic};
+use crate::tier_exit::reassign;
 
 const TOPIC: &str = "kept";
 /// The record size, chosen so that three records fill a segment.
@@ -87,6 +88,20 @@ async fn assert_healed(mut nodes: TestCluster, records: usize) {
     assert_eq!(count_records(&nodes).await, records);
     (1..=3).for_each(|id| nodes.stop(id));
     check_replicas(&nodes, TOPIC, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_log_of_a_reassigned_replica_is_kept_and_not_announced_for_repair() {
+    let mut nodes = start_with_partition(&[1, 2, 3]).await;
+    produce(&nodes, RECORDS).await;
+    nodes.stop(3);
+    reassign(&nodes.up[&1].address, TOPIC, &[1, 2]);
+    fs::remove_file(&segments(&nodes, 3)[1]).unwrap();
+    let kept = segments(&nodes, 3);
+    nodes.restart_all();
+    nodes.up[&3].await_line(&["WARN", "a replica that has been reassigned; remove its directory"]);
+    assert!(!nodes.up[&3].log().contains("it will be repaired"));
+    assert_eq!(segments(&nodes, 3), kept);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -106,7 +106,12 @@ impl Partitions {
     /// Logs why a log cannot be opened, and marks it offline.
     pub(in crate::partition) fn mark_offline(&self, topic: &Topic, index: i32, error: &StorageError) {
         let partition = topic_partition(topic, index);
-        if topic.partition(index).is_some_and(|state| state.replicas.len() > 1) {
+        if topic.partition(index).is_some_and(|state| !state.replicas.contains(&self.node_id)) {
+            warn!(
+                %partition, %error,
+                "failed to open the log of a replica that has been reassigned; remove its directory if you do not need its records"
+            );
+        } else if topic.partition(index).is_some_and(|state| state.replicas.len() > 1) {
             error!(
                 %partition, %error,
                 "partition offline: failed to open its log; it will be repaired from another replica"
