@@ -8,6 +8,7 @@ use protocol::ErrorCode;
 use super::api_error::ApiError;
 use super::command::{BrokerIncarnation, Command, CommandResult, ProducerIdBlock};
 use super::image::Image;
+use super::metadata_version::MetadataVersion;
 
 impl Image {
     /// Applies each item of the command whose preconditions hold in this image.
@@ -26,6 +27,9 @@ impl Image {
                 CommandResult::ControllerEpoch(Ok(self.controller_epoch))
             }
             Command::RaiseMetadataVersion(version) => {
+                if self.metadata_version < MetadataVersion::V4 && *version >= MetadataVersion::V4 {
+                    self.list_outdated_replicas();
+                }
                 self.metadata_version = self.metadata_version.max(*version);
                 CommandResult::Items(vec![Ok(())])
             }

@@ -224,7 +224,7 @@ impl Image {
     }
 
     /// Applies `change` to every partition that matches `is_affected`, then updates its leader and epochs.
-    fn update_partitions(
+    pub(super) fn update_partitions(
         &mut self,
         is_affected: impl Fn(&PartitionState) -> bool,
         change: impl Fn(&mut PartitionState),

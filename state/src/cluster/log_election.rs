@@ -185,6 +185,17 @@ impl PartitionState {
 }
 
 impl Image {
+    /// Before metadata version 4, nothing recorded which replicas have been in sync since an unclean election.
+    pub(super) fn list_outdated_replicas(&mut self) {
+        let outdated = |partition: &PartitionState| -> Vec<i32> {
+            let complete = partition.complete_replicas();
+            partition.replicas.iter().copied().filter(|id| !complete.contains(id)).collect()
+        };
+        let is_affected =
+            |partition: &PartitionState| partition.unclean_epoch.is_some() && !outdated(partition).is_empty();
+        self.update_partitions(is_affected, |partition| partition.log_election.outdated = outdated(partition));
+    }
+
     /// A broker's data directory, if this metadata version records it when a replica is lost.
     pub(super) fn tracked_directory(&self, broker_id: i32) -> Option<Uuid> {
         self.broker(broker_id)

@@ -32,8 +32,8 @@ pub struct LogSummary {
     pub high_watermark: i64,
     /// The log end offset.
     pub end: i64,
-    /// The newest leader epochs that have records, in ascending order. The list reaches back to the epoch of the last
-    /// committed record.
+    /// The newest leader epochs that have records, in ascending order. The list reaches back at least to the epoch of the
+    /// last committed record.
     pub epochs: Vec<EpochStart>,
     /// Whether the partition has records in tiered storage, so that `start` is only where this replica has evicted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

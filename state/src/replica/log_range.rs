@@ -38,14 +38,21 @@ impl LogRange {
     }
 
     /// Summarizes the log's offsets and leader epochs, so that the controller can compare replicas in an election.
-    /// `end_of_epoch` must return where a given leader epoch ends in this log.
-    pub fn summary(&self, high_watermark: i64, end_of_epoch: impl Fn(i32) -> EpochEnd) -> LogSummary {
+    /// `end_of_epoch` must return where a given leader epoch ends in this log. The epochs of a log from before `unclean_epoch` reach
+    /// back as far as possible, because the records that the election has kept may end below its high watermark.
+    pub fn summary(
+        &self,
+        high_watermark: i64,
+        unclean_epoch: Option<i32>,
+        end_of_epoch: impl Fn(i32) -> EpochEnd,
+    ) -> LogSummary {
         let high_watermark = high_watermark.clamp(self.start, self.end);
+        let needed_from = if Some(self.last_epoch) < unclean_epoch { self.start } else { high_watermark };
         let (mut epochs, mut epoch) = (Vec::new(), self.last_epoch);
         while epoch >= 0 && epochs.len() < SUMMARY_EPOCHS_MAX {
             let previous = end_of_epoch(epoch - 1);
             epochs.push(EpochStart { epoch, start: previous.end.max(self.start) });
-            if previous.end < high_watermark || previous.end <= self.start {
+            if previous.end < needed_from || previous.end <= self.start {
                 break;
             }
             epoch = previous.epoch;

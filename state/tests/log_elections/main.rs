@@ -12,6 +12,7 @@ use state::cluster::{
     LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker,
     ReplicaFinding, ReplicaReport,
 };
+use state::replica::{EpochEnd, LogRange};
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
 
@@ -446,21 +447,32 @@ fn log_that_was_given_up_does_not_win_against_a_replica_that_has_been_in_sync_si
 
 #[test]
 fn log_that_was_emptied_since_an_unclean_election_beats_one_that_has_only_deleted_records() {
-    for (isr, leader) in [(&[1, 2, 3][..], 2), (&[1, 3], 1)] {
+    let (old, new) = (MetadataVersion::V2, MetadataVersion::V4);
+    for (isr, version, leader) in [(&[1, 2, 3][..], new, 2), (&[1, 3], new, 1), (&[1, 3], old, 1)] {
         let mut cluster = Cluster::with_settings(&[1, 2, 3], &[("unclean.leader.election.enable", "true")]);
-        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+        cluster.apply(&Command::RaiseMetadataVersion(version));
         [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
         cluster.restart(3);
         cluster.report(3, records(0));
         let epoch = cluster.partition().leader_epoch;
         [1, 2].into_iter().for_each(|id| cluster.restart(id));
         cluster.alter_isr(isr);
+        cluster.apply(&Command::RaiseMetadataVersion(new));
         cluster.alter_isr(&[3]);
         cluster.fence(3);
         [1, 2].into_iter().for_each(|id| cluster.restart(id));
         cluster.report(1, log(&[(epoch, 0)], 4, 4));
         cluster.report(2, LogSummary { start: 11, ..log(&[], 11, 11) });
         assert_eq!(cluster.outcome(), (leader, true), "{isr:?} have been in sync");
+    }
+}
+
+#[test]
+fn log_from_before_an_unclean_election_reports_the_epochs_below_its_high_watermark() {
+    let range = LogRange { start: 0, end: 10, acked_end: 10, last_epoch: 1 };
+    let end_of_epoch = |epoch| EpochEnd { epoch, end: 5 * i64::from(epoch + 1) };
+    for (unclean_epoch, epochs) in [(None, &[(1, 5)][..]), (Some(1), &[(1, 5)]), (Some(2), &[(0, 0), (1, 5)])] {
+        assert_eq!(range.summary(10, unclean_epoch, end_of_epoch), log(epochs, 10, 10));
     }
 }
 

@@ -280,7 +280,7 @@ impl Partition {
             log.end = offset.clamp(log.start, log.end);
             log.last_epoch = self.log().epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
         }
-        let mut summary = log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch));
+        let mut summary = log.summary(self.high_watermark(), self.unclean_epoch(), |epoch| self.end_of_epoch(epoch));
         summary.is_tiered = self.tier().is_some() && !self.may_have_evicted_too_much();
         // Leave out the epochs of the compacted part, because a wrong one would make a complete log look diverged.
         let known_from = self.log().gaps_end_offset().min(log.end - 1);
