@@ -148,7 +148,7 @@ fn partition_directories_from_the_time_of_tiered_storage_do_not_outvote_the_late
 
 /// Rolls `events` back to the copy of a data directory at `from`. Like a volume snapshot, this keeps the identity of the files by
 /// which a broker notices a copy.
-fn roll_back(data_dir: &Path, from: &Path) {
+pub(crate) fn roll_back(data_dir: &Path, from: &Path) {
     copy(&from.join("events-0"), &data_dir.join("events-0"));
     for name in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint"] {
         fs::write(data_dir.join(name), fs::read(from.join(name)).unwrap_or_default()).unwrap();

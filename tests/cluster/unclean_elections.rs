@@ -8,7 +8,9 @@ use test_support::backup::{
 use test_support::broker_process::BrokerProcess;
 use test_support::fake_s3::{FakeS3, Mode};
 
+use crate::runbook::copy;
 use crate::test_cluster::TestCluster;
+use crate::tier_exit::roll_back;
 
 /// Starts a cluster in which only broker 2 has offsets 0 and 1 of `events`. Node 1 is the controller, and broker 3 is stopped.
 fn start(store: &FakeS3) -> (TestCluster, String) {
@@ -50,6 +52,47 @@ fn restore_point_has_the_records_that_reuse_deleted_offsets() {
     run(&address, "backup now");
     run(&address, "backup restore-topic events --as copy");
     assert_eq!(run(&address, "consume copy --exit-at-end"), "x\ny\nz");
+}
+
+#[test]
+fn snapshot_of_an_emptied_log_does_not_delete_the_records_that_reuse_its_offsets() {
+    let (nodes, scratch) = (TestCluster::prepared(3), tempfile::tempdir().unwrap());
+    let (metadata_dir, snapshot) = (scratch.path().join("metadata"), scratch.path().join("snapshot"));
+    let voters = format!("controller.quorum.voters=1@{}:9093", nodes.host(1));
+    // Peers would notice a snapshot that includes the metadata log.
+    let separate = format!("metadata.log.dir={}", metadata_dir.display());
+    let broker = vec![&*voters, "process.roles=broker"];
+    let mut nodes = nodes.add_nodes(vec![(1, vec![&*voters]), (2, [&broker[..], &[&*separate]].concat()), (3, broker)]);
+    let (address, data_dir) = (nodes.up[&1].address.clone(), nodes.data_dirs().remove(&2).unwrap());
+    let await_state =
+        |text| wait_until(text, || run(&address, "kafka-topics --describe --topic events").contains(text));
+    run(&address, "kafka-topics --create --topic events --replica-assignment 2:3 --config min.insync.replicas=1");
+    nodes.stop(3);
+    run_with_input(&address, "produce events", "a\nb\nc\n");
+    run(&address, "topic purge events");
+    nodes.up[&2].pause();
+    copy(&data_dir, &snapshot);
+    await_state("Leader: none");
+    nodes.restart_all();
+    wait_until("the lagging replica leads", || {
+        try_run(&address, "kafka-leader-election --election-type unclean --topic events --partition 0", "");
+        run(&address, "kafka-topics --describe --topic events").contains("Leader: 3")
+    });
+    nodes.up[&2].resume();
+    await_state("Isr: 2,3");
+    run(&address, "config set --topic events min.insync.replicas=2");
+    run_with_input(&address, "produce events", "x\n");
+    let is_copy = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with(".rewinds-");
+    wait_until("the rewind is recorded", || fs::read_dir(&metadata_dir).unwrap().flatten().any(is_copy));
+    nodes.kill(2);
+    nodes.stop(3);
+    roll_back(&data_dir, &snapshot);
+    fs::remove_file(data_dir.join(".rewinds")).unwrap();
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["log directory out of date"]);
+    await_state("Isr: 2,3");
+    nodes.stop(3);
+    assert_eq!(run(&address, "consume events --exit-at-end"), "x");
 }
 
 #[test]
