@@ -1,6 +1,7 @@
 //! An unclean leader uses offsets again that an earlier one had written. What refers to the old records must not hide the new ones.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use test_support::backup::{
     assert_fails, await_tiered_reads, broker_command, offset_at, run, run_with_input, try_run, wait_until,
@@ -54,6 +55,15 @@ fn restore_point_has_the_records_that_reuse_deleted_offsets() {
     assert_eq!(run(&address, "consume copy --exit-at-end"), "x\ny\nz");
 }
 
+/// The count in a directory's `.progress`, or in the metadata directory's copy of it.
+fn progress(dir: &Path) -> Option<u64> {
+    let files = fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path());
+    let is_progress = |path: &PathBuf| {
+        path.extension().is_none() && path.file_name().unwrap().to_string_lossy().starts_with(".progress")
+    };
+    files.filter(is_progress).find_map(|path| fs::read_to_string(path).ok()?.split_once(' ')?.1.parse().ok())
+}
+
 #[test]
 fn snapshot_of_an_emptied_log_does_not_delete_the_records_that_reuse_its_offsets() {
     let (nodes, scratch) = (TestCluster::prepared(3), tempfile::tempdir().unwrap());
@@ -82,12 +92,11 @@ fn snapshot_of_an_emptied_log_does_not_delete_the_records_that_reuse_its_offsets
     await_state("Isr: 2,3");
     run(&address, "config set --topic events min.insync.replicas=2");
     run_with_input(&address, "produce events", "x\n");
-    let is_copy = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with(".rewinds-");
-    wait_until("the rewind is recorded", || fs::read_dir(&metadata_dir).unwrap().flatten().any(is_copy));
+    wait_until("the election is recorded", || progress(&metadata_dir) > progress(&snapshot));
     nodes.kill(2);
     nodes.stop(3);
     roll_back(&data_dir, &snapshot);
-    fs::remove_file(data_dir.join(".rewinds")).unwrap();
+    fs::write(data_dir.join(".progress"), fs::read(snapshot.join(".progress")).unwrap_or_default()).unwrap();
     nodes.restart_all();
     nodes.up[&2].await_line(&["log directory out of date"]);
     await_state("Isr: 2,3");

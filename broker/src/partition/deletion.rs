@@ -121,10 +121,7 @@ impl Partition {
         if offset < high_watermark {
             self.lower_high_watermark(offset);
         }
-        if offset >= log.log_start_offset() {
-            return log.truncate_to(offset);
-        }
-        log.reset_to(offset).inspect(|()| self.dir().on_rewind())
+        if offset < log.log_start_offset() { log.reset_to(offset) } else { log.truncate_to(offset) }
     }
 
     /// Empties the log and continues at `source_start`, with the state of the producers there unless that is empty.

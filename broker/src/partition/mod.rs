@@ -43,7 +43,6 @@ pub(crate) use log_dirs::dir_moves::run_dir_moves;
 pub(crate) use log_dirs::disk_space::DiskSpace;
 pub(crate) use log_dirs::disk_stall::run_disk_watchdog;
 pub(crate) use log_dirs::local_dir::LocalDir;
-pub(crate) use log_dirs::rewinds::lacks_rewind;
 pub(crate) use maintenance::cleaner::{CLEANER_STATS, Cleaner};
 pub(crate) use maintenance::housekeeping::run_housekeeping;
 pub(crate) use maintenance::on_demand::{CleanupTask, clean_up_now};

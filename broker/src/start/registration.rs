@@ -18,7 +18,6 @@ use tracing::warn;
 use super::BrokerError;
 use crate::cluster::{new_id, raise_metadata_version};
 use crate::config::BrokerConfig;
-use crate::partition::lacks_rewind;
 use crate::replication::REPORTS_PER_COMMAND;
 use crate::server::BoundListener;
 
@@ -163,8 +162,8 @@ struct DirHistory {
     /// The last id known to have registered, followed by the later attempts, oldest first.
     incarnations: Vec<Uuid>,
     was_clean: bool,
-    /// See [`lacks_rewind`].
-    lacks_rewind: bool,
+    /// See [`DirSet::is_rolled_back`].
+    is_rolled_back: bool,
     is_metadata_dir: bool,
 }
 
@@ -180,7 +179,7 @@ impl DirHistory {
         let is_unknown = !predates_ids && !self.incarnations.contains(&last.incarnation_id);
         // If the last run shut down cleanly but the directory lacks the clean shutdown marker, the directory may be a
         // copy taken while the broker was running.
-        is_unknown || self.lacks_rewind || last.in_controlled_shutdown && !self.was_clean
+        is_unknown || self.is_rolled_back || last.in_controlled_shutdown && !self.was_clean
     }
 }
 
@@ -203,9 +202,9 @@ fn read_histories(quorum: &Quorum, config: &BrokerConfig, dir_set: &DirSet) -> R
             || image.topics().flat_map(|topic| replicated_partitions(topic, config.node_id)).any(is_assigned)
         {
             let last_epoch = image.broker(config.node_id).map(|last| last.epoch);
-            let lacks_rewind = last_epoch.is_some_and(|epoch| lacks_rewind(log_dir.path(), config.data_dir(), epoch));
+            let is_rolled_back = last_epoch.is_some_and(|epoch| dir_set.is_rolled_back(position, epoch));
             let was_clean = log_dir.was_clean();
-            histories.insert(position, DirHistory { incarnations, was_clean, lacks_rewind, is_metadata_dir });
+            histories.insert(position, DirHistory { incarnations, was_clean, is_rolled_back, is_metadata_dir });
         }
         Ok(())
     })?;

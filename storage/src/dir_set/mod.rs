@@ -9,6 +9,7 @@ mod identity;
 mod moves;
 mod offline;
 mod opening;
+mod progress;
 mod reconcile;
 mod repair;
 mod replica_table;

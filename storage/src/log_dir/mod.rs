@@ -190,6 +190,10 @@ impl LogDir {
         &self.path
     }
 
+    pub(crate) fn disk(&self) -> &dyn Disk {
+        &*self.shared.disk
+    }
+
     /// Whether the last shutdown was clean, so that logs need no recovery.
     pub fn was_clean(&self) -> bool {
         self.clean

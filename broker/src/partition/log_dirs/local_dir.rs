@@ -9,7 +9,7 @@ use storage::{LogDir, StorageError};
 use tokio::sync::Notify;
 use tracing::{error, warn};
 
-use super::rewinds::Rewinds;
+use super::progress::Progress;
 use crate::config::BrokerConfig;
 use crate::mutex::lock;
 use crate::partition::flushing::journal::JournalSignals;
@@ -33,7 +33,7 @@ pub(crate) struct LocalDir {
     /// The position in the list of open logs at which the next `check_files` call begins.
     pub(in crate::partition) next_file_check: Mutex<usize>,
     pub(in crate::partition) damaged_copies: DamagedCopies,
-    pub(super) rewinds: Rewinds,
+    pub(super) progress: Progress,
 }
 
 impl LocalDir {
@@ -58,7 +58,7 @@ impl LocalDir {
             journal_signals: JournalSignals::new(journal_bytes),
             next_file_check: Mutex::default(),
             damaged_copies: DamagedCopies::default(),
-            rewinds: Rewinds::default(),
+            progress: Progress::default(),
         }))
     }
 

@@ -8,4 +8,4 @@ pub(super) mod disk_stall;
 pub(super) mod local_dir;
 pub(super) mod log_location;
 mod placement;
-pub(super) mod rewinds;
+mod progress;

@@ -37,7 +37,7 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<Local
             if !own_dir.is_online() {
                 return;
             }
-            own_dir.record_rewinds(worker.config().data_dir(), worker.broker_epoch());
+            worker.record_progress(&own_dir);
             if is_retention_due || is_checkpoint_due {
                 restore_active_segments(&worker, &own_dir);
             }

@@ -54,11 +54,12 @@ impl Partitions {
         let changes = changes(&before, image);
         let is_topic_change =
             |change: &Change| !matches!(change, Change::ConfigsChanged { .. } | Change::BrokerChanged(_));
-        // A replica that cannot be placed now is placed when its log is opened, which also reports the error.
-        if changes.iter().any(is_topic_change)
-            && let Err(error) = self.place_replicas(image)
-        {
-            warn!(%error, "failed to record the log directories of new replicas; check the disk");
+        if changes.iter().any(is_topic_change) {
+            self.count_progress();
+            // A replica that cannot be placed now is placed when its log is opened, which also reports the error.
+            if let Err(error) = self.place_replicas(image) {
+                warn!(%error, "failed to record the log directories of new replicas; check the disk");
+            }
         }
         for change in changes {
             match change {
