@@ -88,6 +88,10 @@ impl LogDir {
         if recorded.is_some() && recorded == self.stored_topic_id(partition)? {
             self.shared.inventory.mark_removed(&*self.shared.disk, partition);
         }
+        if is_kept && recorded.is_none() {
+            // Its topic ID may be what is damaged. No election must trust the empty log that then takes its place.
+            lock(&self.truncations).add(&*self.shared.disk, &self.path, Some(partition));
+        }
         let suffix = if is_kept { STRAY_SUFFIX } else { DELETE_SUFFIX };
         let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
         self.release_name(partition);

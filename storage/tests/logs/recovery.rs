@@ -312,6 +312,21 @@ fn stray_that_an_operator_renames_back_survives_a_new_topic_of_that_name() {
 }
 
 #[test]
+fn replica_is_in_doubt_if_a_stray_of_its_name_cannot_be_identified() {
+    for has_inventory in [true, false] {
+        let (disk, path) = (FaultyDisk::default(), tempdir());
+        populate_log(&disk, path.path());
+        fs::write(path.path().join("orders-0/partition.metadata"), b"").unwrap();
+        if !has_inventory {
+            fs::write(path.path().join("ottla-partition-inventory"), b"").unwrap();
+        }
+        let dir = open_dir(&disk, path.path());
+        assert!(dir.set_aside(&partition(0)).unwrap().is_some());
+        assert_eq!(dir.was_truncated(&partition(0)), !has_inventory);
+    }
+}
+
+#[test]
 fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     populate_log(&disk, path.path());
