@@ -1,5 +1,6 @@
 //! Sends leaders' ISR proposals to the controller, batched across partitions, one command at a time.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,11 +21,30 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(60);
 /// Partitions per command, to stay within the command size limit.
 const PARTITIONS_PER_COMMAND: usize = 1_000;
 
+/// The partitions whose proposals have failed, each with its own deadline. A partition ignores a retry that comes before its
+/// backoff has ended, and an idle one gets no other.
+struct Retries<T>(VecDeque<(Instant, T)>);
+
+impl<T> Retries<T> {
+    fn add(&mut self, now: Instant, failed: Vec<T>) {
+        self.0.extend(failed.into_iter().map(|partition| (now + RETRY_BACKOFF, partition)));
+    }
+
+    fn next_due(&self) -> Option<Instant> {
+        self.0.front().map(|(due, _)| *due)
+    }
+
+    fn take_due(&mut self, now: Instant) -> Vec<T> {
+        let count = self.0.partition_point(|(due, _)| *due <= now);
+        self.0.drain(..count).map(|(_, partition)| partition).collect()
+    }
+}
+
 /// Sends ISR proposals to the controller until `stop` changes. Sleeps while all replicas are in sync.
 pub(super) async fn run_isr_updates(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let queues = cluster.partitions().replication_queues();
     let mut next_lag_check = None;
-    let (mut failed, mut next_retry): (Vec<Arc<Partition>>, _) = (Vec::new(), None);
+    let mut retries = Retries(VecDeque::new());
     loop {
         if next_lag_check.is_none() && queues.has_lag_checks() {
             next_lag_check = Some(Instant::now() + Duration::from_millis(queues.lag_max_ms() / 2));
@@ -35,19 +55,16 @@ pub(super) async fn run_isr_updates(cluster: Arc<Cluster>, mut stop: watch::Rece
                 next_lag_check = None;
                 queues.check_lagging_replicas();
             }
-            () = sleep_until_some(next_retry) => {
-                next_retry = None;
-                std::mem::take(&mut failed).iter().for_each(Partition::check_lagging_replicas);
+            () = sleep_until_some(retries.next_due()) => {
+                retries.take_due(Instant::now()).iter().for_each(Partition::check_lagging_replicas);
             }
             _ = stop.changed() => return,
         }
         let mut proposals = queues.take_isr_proposals();
         while !proposals.is_empty() {
             let remaining = proposals.split_off(proposals.len().min(PARTITIONS_PER_COMMAND));
-            failed.extend(propose(&cluster, std::mem::replace(&mut proposals, remaining)).await);
-        }
-        if !failed.is_empty() {
-            next_retry.get_or_insert_with(|| Instant::now() + RETRY_BACKOFF);
+            let failed = propose(&cluster, std::mem::replace(&mut proposals, remaining)).await;
+            retries.add(Instant::now(), failed);
         }
     }
 }
@@ -77,4 +94,20 @@ async fn propose(cluster: &Arc<Cluster>, proposals: Vec<IsrProposal>) -> Vec<Arc
         }
     }
     failed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_failure_is_not_retried_with_an_earlier_one() {
+        let (mut retries, start) = (Retries(VecDeque::new()), Instant::now());
+        let later = start + RETRY_BACKOFF / 2;
+        retries.add(start, vec!["first"]);
+        retries.add(later, vec!["second"]);
+        assert_eq!(retries.take_due(start + RETRY_BACKOFF), ["first"]);
+        assert_eq!(retries.next_due(), Some(later + RETRY_BACKOFF));
+        assert_eq!(retries.take_due(later + RETRY_BACKOFF), ["second"]);
+    }
 }
