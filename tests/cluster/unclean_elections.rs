@@ -117,6 +117,20 @@ fn consumer_passes_offsets_that_neither_tiered_storage_nor_the_leader_has() {
 }
 
 #[test]
+fn leader_with_a_later_epoch_does_not_replace_tiered_records() {
+    let store = FakeS3::start(1);
+    let (mut nodes, address) = start(&store);
+    replace_leader(&mut nodes, &address, 2, 3);
+    run_with_input(&address, "produce events", "x\ny\nz\n");
+    replace_leader(&mut nodes, &address, 3, 2);
+    run(&address, "config set --topic events remote.storage.enable=true local.retention.ms=1");
+    wait_until("both records are evicted", || offset_at(&address, "events", "earliest-local") == Some(2));
+    replace_leader(&mut nodes, &address, 2, 3);
+    assert_eq!(run(&address, "consume events --exit-at-end"), "a\nb");
+    nodes.up[&3].await_line(&["a copy of them is kept", "offset=0"]);
+}
+
+#[test]
 fn share_group_gets_the_records_that_reuse_acknowledged_offsets() {
     for is_evicted in [false, true] {
         let store = FakeS3::start(1);

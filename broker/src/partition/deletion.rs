@@ -136,10 +136,11 @@ impl Partition {
     /// Empties the log and continues at the end of tiered storage.
     pub(super) fn skip_to_tier(&self, tier: &PartitionBackup) -> Result<(), StorageError> {
         let (log, tiered_end, tiered_epoch) = (self.log(), tier.end_offset, tier.last_epoch);
-        let (log_end, last_epoch) = (log.log_end_offset(), log.last_epoch());
-        permit(self, Deletion::BehindTier { log_end, tiered_end, last_epoch, tiered_epoch })?;
-        if log_end > tiered_end {
-            self.save_committed_tail(tiered_end);
+        let (log_end, epoch) = (log.log_end_offset(), log.epoch_for_offset(tiered_end - 1));
+        permit(self, Deletion::BehindTier { log_end, tiered_end, epoch, tiered_epoch })?;
+        // Nothing shows where such a log has diverged.
+        if log_end >= tiered_end {
+            self.save_committed_tail(log.log_start_offset());
         }
         self.lower_high_watermark(tiered_end);
         log.reset_to(tiered_end)?;

@@ -30,8 +30,9 @@ pub enum Deletion<'a> {
     Diverged { from: i64, high_watermark: i64, is_follower: bool, may_be_unclean: bool, is_empty: bool },
     /// The whole log lies before the first offset that its leader or its restore point has.
     Overtaken { source_start: i64, log_end: i64 },
-    /// A new leader's log lacks records that are in tiered storage, or has others in their place.
-    BehindTier { log_end: i64, tiered_end: i64, last_epoch: i32, tiered_epoch: Option<i32> },
+    /// A new leader's log lacks records that are in tiered storage, or has others in their place. `epoch` is that of its record
+    /// before the tiered end.
+    BehindTier { log_end: i64, tiered_end: i64, epoch: Option<i32>, tiered_epoch: Option<i32> },
     /// The topic was deleted, or the replica has moved to another broker or directory.
     Unassigned { is_assigned_here: bool },
     /// A partition directory belongs to no topic. A name is reused only after its topic was deleted.
@@ -91,8 +92,8 @@ impl Deletion<'_> {
                 is_follower && (from >= high_watermark || may_be_unclean || is_empty)
             }
             Overtaken { source_start, log_end } => log_end <= source_start,
-            BehindTier { log_end, tiered_end, last_epoch, tiered_epoch } => {
-                log_end < tiered_end || Some(last_epoch) < tiered_epoch
+            BehindTier { log_end, tiered_end, epoch, tiered_epoch } => {
+                log_end < tiered_end || tiered_epoch.is_some() && epoch != tiered_epoch
             }
             Unassigned { is_assigned_here } => !is_assigned_here,
             Stray { may_have_records, is_name_reused } => !may_have_records || is_name_reused,

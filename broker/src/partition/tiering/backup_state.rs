@@ -334,7 +334,12 @@ impl Partition {
     pub(in crate::partition) fn catch_up_with_tier(&self, leader_epoch: i32) -> Result<(), StorageError> {
         let (Some(tier), log) = (self.tier(), self.log()) else { return Ok(()) };
         let is_short = log.log_end_offset() < tier.end_offset;
-        let has_diverged = log.log_start_offset() < tier.end_offset && Some(log.last_epoch()) < tier.last_epoch;
+        // A log that an unclean election has given up can have the later epoch. The epochs of compacted offsets are unreliable.
+        let may_be_given_up = self.unclean_epoch() > Some(log.last_epoch()) && log.gaps_end_offset() < tier.end_offset;
+        let epochs = log.epoch_for_offset(tier.end_offset - 1).zip(tier.last_epoch);
+        let has_other_epoch = may_be_given_up && epochs.is_some_and(|(local, tiered)| local != tiered);
+        let has_diverged =
+            log.log_start_offset() < tier.end_offset && (Some(log.last_epoch()) < tier.last_epoch || has_other_epoch);
         if !is_short && !has_diverged {
             return Ok(());
         }
