@@ -105,6 +105,27 @@ async fn damaged_log_of_a_reassigned_replica_is_kept_and_not_announced_for_repai
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_replica_whose_topic_id_is_lost_stays_offline_until_its_directory_is_renamed_back() {
+    let mut nodes = start_with_partition(&[3]).await;
+    let records = produce(&nodes, 2).await;
+    nodes.stop(3);
+    let data_dir = nodes.data_dirs().remove(&3).unwrap();
+    fs::write(partition_dir(&nodes, 3).join("partition.metadata"), "").unwrap();
+    let inventory = fs::read_to_string(data_dir.join(INVENTORY)).unwrap();
+    fs::write(data_dir.join(INVENTORY), inventory.replace(TOPIC, "jept")).unwrap();
+    for _ in 0..2 {
+        nodes.restart_all();
+        nodes.up[&3].await_line(&["ERROR", "partition offline", "the directory is missing"]);
+        nodes.stop(3);
+    }
+    let mut paths = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().path());
+    fs::rename(paths.find(|path| path.to_string_lossy().ends_with("-stray")).unwrap(), partition_dir(&nodes, 3))
+        .unwrap();
+    nodes.restart_all();
+    assert_eq!(count_records(&nodes).await, records);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_leader_with_missing_directory_does_not_truncate_followers() {
     let mut nodes = start_with_partition(&[1, 2, 3]).await;
     let records = produce(&nodes, RECORDS).await;

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use protocol::Uuid;
 use tracing::warn;
 
-use super::LogDir;
+use super::{LogDir, PartitionDir};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::file_io::remove_file;
 use crate::log::PartitionLog;
+use crate::metadata_files::partition_inventory::InventoryEntry;
+use crate::metadata_files::partition_metadata::is_damaged_copy;
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 use crate::{Deletion, removal};
@@ -96,6 +98,28 @@ impl LogDir {
         let aside = self.rename_aside(partition, suffix, Duration::ZERO)?;
         self.release_name(partition);
         Ok(is_kept.then_some(aside))
+    }
+
+    /// Like [`LogDir::set_aside`], if the directory had flushed records and nothing shows that they are not those of `topic_id`.
+    /// That topic's directory then counts as missing, until this one is renamed back. Otherwise returns `None` and does nothing.
+    pub fn set_aside_unidentified(
+        &self,
+        found: &PartitionDir,
+        topic_id: Uuid,
+    ) -> Result<Option<PathBuf>, StorageError> {
+        let (disk, inventory, checkpoints) = (&*self.shared.disk, &self.shared.inventory, &self.shared.checkpoints);
+        let partition = &found.partition;
+        let was_flushed = checkpoints.recovery_point_and_log_start(partition).0 > 0;
+        let is_foreign = found.topic_id.is_some_and(|id| !is_damaged_copy(id, topic_id));
+        if !was_flushed || is_foreign || inventory.get(partition).is_some() {
+            return Ok(None);
+        }
+        let aside = self.rename_aside(partition, STRAY_SUFFIX, Duration::ZERO)?;
+        inventory.record(disk, partition, InventoryEntry::without_records(topic_id));
+        // A full disk must not keep the directory offline, and the next checkpoint writes the entry.
+        let _ = inventory.flush(disk, checkpoints);
+        self.release_name(partition);
+        Ok(Some(aside))
     }
 
     /// Deletes stray directories (partition directories that were renamed because they belong to no topic) if they have

@@ -128,6 +128,17 @@ fn scan<'a>(log_dir: &LogDir, image: &'a Image) -> Result<Vec<PartitionRef<'a>>,
     for found in log_dir.partitions()? {
         let partition = &found.partition;
         let topic = found.topic_id.and_then(|id| image.topic_by_id(id));
+        if topic.is_none()
+            && let Some(namesake) = image.topic(&partition.topic)
+            && let Some(dir) = log_dir.set_aside_unidentified(&found, namesake.id)?
+        {
+            warn!(
+                %partition, dir = %dir.display(),
+                "partition directory set aside: its topic ID is damaged; if it is this topic's and no other replica has its \
+                 records, stop the broker and rename it back"
+            );
+            continue;
+        }
         match topic.filter(|topic| *topic.name == *partition.topic && topic.partition(partition.index).is_some()) {
             Some(topic) => known.push((topic, partition.index)),
             None => match log_dir.set_aside(partition)? {
