@@ -181,8 +181,10 @@ impl LogReporter {
     ) -> Option<LogReport> {
         let (log, is_damaged) = match (problems.offline.get(&key).copied(), cluster.partitions().get_open(key.0, key.1))
         {
-            (Some(RepairStage::Unreadable { end_offset, .. }), _) => {
-                (LogSummary { end: end_offset, ..LogSummary::default() }, true)
+            (Some(RepairStage::Unreadable { end_offset, last_epoch, .. }), _) => {
+                // An earlier release would not store the field, so the report would never count as sent.
+                let unreadable_epoch = last_epoch.filter(|_| cluster.image().metadata_version() >= MetadataVersion::V4);
+                (LogSummary { end: end_offset, unreadable_epoch, ..LogSummary::default() }, true)
             }
             // The log may be the longest, so only a replica that is known to be complete may be elected instead.
             (Some(RepairStage::DirOffline), _) => (LogSummary { end: i64::MAX, ..LogSummary::default() }, true),

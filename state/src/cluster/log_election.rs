@@ -64,7 +64,7 @@ pub(super) struct BestLog {
     /// Whether this log has all committed records. That is assumed if it has every record of a former ISR or ELR member
     /// with no known data loss (see `is_trusted`).
     pub(super) is_complete: bool,
-    end: i64,
+    end: LogPosition,
     /// See `Image::lacks_evicted_records`.
     lacks_evicted_records: bool,
 }
@@ -129,6 +129,14 @@ impl PartitionState {
     fn is_current(&self, report: &LogReport) -> bool {
         self.is_trusted(report.broker_id)
             || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
+    }
+
+    /// Whether a `damaged` log may have committed records that one which ends at `end` lacks. A deposed leader's log can be the
+    /// longer one, with uncommitted records in their place.
+    fn may_have_more_records(&self, damaged: &LogReport, end: LogPosition) -> bool {
+        let was_in_sync = |loss: &ReplicaLoss| loss.broker_id == damaged.broker_id && loss.in_sync_copy.is_some();
+        let epoch = damaged.log.unreadable_epoch.unwrap_or(damaged.log.end_position().epoch);
+        damaged.log.end > end.end || (0..epoch).contains(&end.epoch) && self.log_election.losses.iter().any(was_in_sync)
     }
 
     /// Whether the log may be a copy from before the partition left tiered storage, whose start is then no deletion.
@@ -266,7 +274,7 @@ impl Image {
         Some(BestLog {
             broker_id: best.broker_id,
             is_complete: trusted.is_some(),
-            end: best.log.end,
+            end: best.log.end_position(),
             lacks_evicted_records,
         })
     }
@@ -320,12 +328,14 @@ impl Image {
         if !unreported_replicas.is_empty() && !self.can_elect_without(partition, &unreported_replicas) {
             return Err(LeaderlessReason::ReplicasDown(unreported_replicas));
         }
-        let is_longer = |report: &&LogReport| report.is_damaged && best.is_none_or(|best| report.log.end > best.end);
+        let is_longer = |report: &&LogReport| {
+            report.is_damaged && best.is_none_or(|best| partition.may_have_more_records(report, best.end))
+        };
         if let Some(damaged) = self.active_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
             return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
         let was_wiped = partition.log_election.may_be_wiped();
-        let best = best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
+        let best = best.filter(|best| best.end.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
         let awaited = partition.log_election.awaited_replicas();
         if awaited.is_empty() { best.unless_evicted() } else { Err(LeaderlessReason::InSyncReplicasLost(awaited)) }
     }

@@ -38,6 +38,10 @@ pub struct LogSummary {
     /// Whether the partition has records in tiered storage, so that `start` is only where this replica has evicted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_tiered: bool,
+    /// The leader epoch of the last record of a log that cannot be opened, and so has no `epochs`. Reported from metadata
+    /// version 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreadable_epoch: Option<i32>,
 }
 
 impl LogSummary {

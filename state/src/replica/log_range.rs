@@ -58,7 +58,7 @@ impl LogRange {
             epoch = previous.epoch;
         }
         epochs.reverse();
-        LogSummary { start: self.start, high_watermark, end: self.end, epochs, is_tiered: false }
+        LogSummary { start: self.start, high_watermark, end: self.end, epochs, ..LogSummary::default() }
     }
 }
 

@@ -25,7 +25,7 @@ struct Cluster {
 /// Summarizes a log from offset 0 to `end`. `epochs` lists each leader epoch with its first offset.
 fn log(epochs: &[(i32, i64)], high_watermark: i64, end: i64) -> LogSummary {
     let epochs = epochs.iter().map(|(epoch, start)| EpochStart { epoch: *epoch, start: *start }).collect();
-    LogSummary { start: 0, high_watermark, end, epochs, is_tiered: false }
+    LogSummary { start: 0, high_watermark, end, epochs, ..LogSummary::default() }
 }
 
 /// A log with `end` records of leader epoch 0, whose high watermark was not checkpointed.
@@ -304,6 +304,22 @@ fn a_shorter_log_does_not_replace_a_damaged_one() {
         }
         cluster.report(3, records(intact_end));
         assert_eq!(cluster.partition().leader, leader);
+    }
+}
+
+#[test]
+fn longer_log_of_an_earlier_epoch_does_not_replace_damaged_ones_that_were_in_sync() {
+    for (unreadable_epoch, leader) in [(Some(1), NO_LEADER), (Some(0), 3), (None, 3)] {
+        let mut cluster = Cluster::stopped();
+        cluster.apply(&Command::RaiseMetadataVersion(MetadataVersion::V4));
+        (1..=3).for_each(|id| cluster.restart(id));
+        for broker_id in 1..=2 {
+            cluster.send_finding(broker_id, ReplicaFinding::Loss(Loss::Partial));
+            let log = LogSummary { end: 100, unreadable_epoch, ..LogSummary::default() };
+            cluster.send_report(LogReport { broker_id, log, is_damaged: true, has_waited: true });
+        }
+        cluster.report(3, records(120));
+        assert_eq!(cluster.partition().leader, leader, "{unreadable_epoch:?}");
     }
 }
 

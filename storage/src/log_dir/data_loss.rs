@@ -18,6 +18,7 @@ use crate::error::StorageError;
 use crate::file_io::{FileReader, read_file, remove_file, replace_file};
 use crate::log::PartitionLog;
 use crate::log::recovery::torn_tail::InvalidTail;
+use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::manifest::Manifest;
 use crate::metadata_files::{copied_gaps, partition_metadata};
 use crate::producers::remove_snapshots_beyond;
@@ -108,6 +109,11 @@ impl LogDir {
     pub fn readable_end(&self, partition: &TopicPartition) -> i64 {
         IntactEnd::read(&*self.shared.disk, &self.partition_dir(partition))
             .map_or_else(|_| self.shared.checkpoints.recovery_point_and_log_start(partition).0, |end| end.offset)
+    }
+
+    /// Returns the leader epoch that a log which cannot be opened has recorded for `offset`, if that file is readable.
+    pub fn recorded_epoch(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
+        LeaderEpochs::open(&*self.shared.disk, &self.partition_dir(partition)).ok()??.epoch_for_offset(offset)
     }
 
     fn readable_tail(&self, dir: &Path, bases: &[i64]) -> Result<ReadableTail, StorageError> {

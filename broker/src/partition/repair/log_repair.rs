@@ -167,15 +167,16 @@ impl Partitions {
             Ok(false) => {}
             Err(error) => {
                 let is_damaged = is_damage(&error);
-                let end_offset = match stage {
-                    RepairStage::Unreadable { end_offset, .. } => end_offset,
+                let (end_offset, last_epoch) = match stage {
+                    RepairStage::Unreadable { end_offset, last_epoch, .. } => (end_offset, last_epoch),
                     RepairStage::Unreported | RepairStage::DirOffline => {
                         let error = trimmed.err().unwrap_or(error);
                         warn!(partition = %name, %error, "replica stays offline until it can be repaired; its files are kept");
-                        log_dir.readable_end(&name)
+                        let end_offset = log_dir.readable_end(&name);
+                        (end_offset, log_dir.recorded_epoch(&name, end_offset - 1))
                     }
                 };
-                self.offline.alter(&key, |_, _| RepairStage::Unreadable { end_offset, is_damaged });
+                self.offline.alter(&key, |_, _| RepairStage::Unreadable { end_offset, last_epoch, is_damaged });
             }
         }
     }
@@ -184,7 +185,7 @@ impl Partitions {
     fn place_offline_replica(&self, key: PartitionKey) -> Option<&Arc<LocalDir>> {
         let _image_lock = lock(&self.last_applied);
         // Its loss must not be reported again, because each report starts a leader epoch.
-        *self.offline.get_mut(&key)? = RepairStage::Unreadable { end_offset: 0, is_damaged: false };
+        *self.offline.get_mut(&key)? = RepairStage::Unreadable { end_offset: 0, last_epoch: None, is_damaged: false };
         self.dir_for_opening(self.image().topic_by_id(key.0)?, key.1).ok()
     }
 

@@ -18,6 +18,8 @@ pub(crate) enum RepairStage {
     Unreadable {
         /// The offset after the log's last intact record.
         end_offset: i64,
+        /// The leader epoch of that record, if it is known.
+        last_epoch: Option<i32>,
         /// Whether the files themselves are damaged, so that opening them again cannot help.
         is_damaged: bool,
     },
