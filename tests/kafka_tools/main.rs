@@ -145,8 +145,10 @@ fn run_script(
             continue;
         }
         let arguments = step.arguments.replace(" #", " --command-config TMP/admin.properties");
-        let arguments = arguments.replace("TMP", directory).replace("HMAC", &hmac);
-        let mut output = run(&step, &command_lines::split_args(&arguments, &broker.address));
+        // These come last, because random text can contain another placeholder.
+        let expand = |word: String| if word == "HMAC" { hmac.clone() } else { word.replace("TMP", directory) };
+        let words: Vec<_> = command_lines::split_args(&arguments, &broker.address).into_iter().map(expand).collect();
+        let mut output = run(&step, &words);
         hmac = secured::parse_hmac(&output.stdout).unwrap_or(hmac);
         output.stdout = output.stdout.replace(directory, "TMP");
         output.stderr = output.stderr.replace(directory, "TMP");
