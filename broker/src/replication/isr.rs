@@ -23,9 +23,9 @@ const PARTITIONS_PER_COMMAND: usize = 1_000;
 
 /// The partitions whose proposals have failed, each with its own deadline. A partition ignores a retry that comes before its
 /// backoff has ended, and an idle one gets no other.
-struct Retries<T>(VecDeque<(Instant, T)>);
+struct RetryQueue<T>(VecDeque<(Instant, T)>);
 
-impl<T> Retries<T> {
+impl<T> RetryQueue<T> {
     fn add(&mut self, now: Instant, failed: Vec<T>) {
         self.0.extend(failed.into_iter().map(|partition| (now + RETRY_BACKOFF, partition)));
     }
@@ -44,7 +44,7 @@ impl<T> Retries<T> {
 pub(super) async fn run_isr_updates(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let queues = cluster.partitions().replication_queues();
     let mut next_lag_check = None;
-    let mut retries = Retries(VecDeque::new());
+    let mut retries = RetryQueue(VecDeque::new());
     loop {
         if next_lag_check.is_none() && queues.has_lag_checks() {
             next_lag_check = Some(Instant::now() + Duration::from_millis(queues.lag_max_ms() / 2));
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn later_failure_is_not_retried_with_an_earlier_one() {
-        let (mut retries, start) = (Retries(VecDeque::new()), Instant::now());
+        let (mut retries, start) = (RetryQueue(VecDeque::new()), Instant::now());
         let later = start + RETRY_BACKOFF / 2;
         retries.add(start, vec!["first"]);
         retries.add(later, vec!["second"]);

@@ -64,7 +64,7 @@ pub(super) struct BestLog {
     /// Whether this log has all committed records. That is assumed if it has every record of a former ISR or ELR member
     /// with no known data loss (see `is_trusted`).
     pub(super) is_complete: bool,
-    end: LogPosition,
+    position: LogPosition,
     /// See `Image::lacks_evicted_records`.
     lacks_evicted_records: bool,
 }
@@ -274,7 +274,7 @@ impl Image {
         Some(BestLog {
             broker_id: best.broker_id,
             is_complete: trusted.is_some(),
-            end: best.log.end_position(),
+            position: best.log.end_position(),
             lacks_evicted_records,
         })
     }
@@ -328,14 +328,15 @@ impl Image {
         if !unreported_replicas.is_empty() && !self.can_elect_without(partition, &unreported_replicas) {
             return Err(LeaderlessReason::ReplicasDown(unreported_replicas));
         }
-        let is_longer = |report: &&LogReport| {
-            report.is_damaged && best.is_none_or(|best| partition.may_have_more_records(report, best.end))
+        let may_have_more = |report: &&LogReport| {
+            report.is_damaged && best.is_none_or(|best| partition.may_have_more_records(report, best.position))
         };
-        if let Some(damaged) = self.active_reports(partition).filter(is_longer).max_by_key(|report| report.log.end) {
+        if let Some(damaged) = self.active_reports(partition).filter(may_have_more).max_by_key(|report| report.log.end)
+        {
             return Err(LeaderlessReason::BestLogDamaged(damaged.broker_id));
         }
         let was_wiped = partition.log_election.may_be_wiped();
-        let best = best.filter(|best| best.end.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
+        let best = best.filter(|best| best.position.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)?;
         let awaited = partition.log_election.awaited_replicas();
         if awaited.is_empty() { best.unless_evicted() } else { Err(LeaderlessReason::InSyncReplicasLost(awaited)) }
     }

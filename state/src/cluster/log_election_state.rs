@@ -57,7 +57,7 @@ pub enum CopyState {
 pub struct LogReport {
     /// The broker that reported its replica's log.
     pub broker_id: i32,
-    /// The replica's log. For a damaged log only its end may be known.
+    /// The replica's log. Of one that cannot be opened, only the end offset and the last epoch are known.
     pub log: LogSummary,
     /// Whether the log cannot be opened, so that the replica cannot lead.
     pub is_damaged: bool,
