@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use client::{Acks, Consumer, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition};
+use client::{Acks, Cluster, Consumer, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition};
 use protocol::ErrorCode;
+use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::records::Codec;
 use test_support::backup::{TIERED, assert_fails, await_eviction, offset_at, run, wait_until};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
@@ -12,6 +13,7 @@ use test_support::http_client::send;
 use test_support::partition_reader::read_partition;
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
+use tokio::task::JoinSet;
 
 use crate::fixture::*;
 
@@ -114,6 +116,34 @@ async fn deletion_and_retention_cover_both_tiers_and_free_the_bucket() {
     produce(&cluster, "events", 0, 800..900).await;
     await_eviction(&broker, "events");
     assert_records(&cluster, "events", 800..900).await;
+}
+
+/// The moment of entry cannot be chosen, so deletions keep running on many partitions until all have entered.
+#[tokio::test]
+async fn deletions_last_while_partitions_enter_tiered_storage() {
+    const PARTITIONS: i32 = 16;
+    let (_store, url) = store();
+    let (broker, cluster) = start(&url, &[FREQUENT_POINTS]).await;
+    run(&broker.address, "backup now");
+    for round in 0..5 {
+        let topic = format!("events-{round}");
+        create_topic(&cluster, &topic, PARTITIONS, &TIERED).await;
+        let delete = |partition| delete_one_by_one(broker.address.clone(), topic.clone(), partition);
+        (0..PARTITIONS).map(delete).collect::<JoinSet<_>>().join_all().await;
+    }
+}
+
+async fn delete_one_by_one(address: String, topic: String, partition_index: i32) {
+    const RECORDS: i64 = 20;
+    let cluster = Cluster::connect(&address, "test").await.unwrap();
+    produce(&cluster, &topic, partition_index, 0..RECORDS).await;
+    for offset in 1..=RECORDS {
+        let partitions = vec![DeleteRecordsPartition { partition_index, offset }];
+        let topics = vec![DeleteRecordsTopic { name: topic.as_str().into(), partitions }];
+        let request = DeleteRecordsRequest { topics, timeout_ms: 10_000 };
+        let response = cluster.any().await.unwrap().send(&request).await.unwrap();
+        assert_eq!(response.topics[0].partitions[0].low_watermark, offset, "{topic}-{partition_index}");
+    }
 }
 
 #[tokio::test]

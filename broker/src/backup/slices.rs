@@ -128,9 +128,11 @@ impl Uploader {
     pub(super) async fn advance(&self, partition: &Arc<Partition>, goal: UploadGoal) -> Result<bool, BackupError> {
         let _lock = self.lock(partition).await;
         let basis = self.basis(partition).await?;
+        let log_start = partition.lock_log_start().await;
         let mut backup = reconcile(partition, &basis.committed);
         // A change of the topic's settings takes effect by itself, even if the bucket is failing.
         if backup.is_tiered == basis.committed.is_tiered && !partition.is_excluded_from_backup() {
+            drop(log_start);
             if backup.revision != basis.committed.revision {
                 warn!(%partition, "the log has diverged from its backup; uploading it again; earlier restore points keep the old records");
             }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use archive::{Extent, ExtentCursor};
 use protocol::ErrorCode;
 use state::cluster::{BackupChange, PartitionBackup};
+use tokio::sync::MutexGuard;
 use tokio::time::sleep;
 
 use super::error::BackupError;
@@ -74,23 +75,24 @@ async fn apply(uploader: &Uploader, partition: &Arc<Partition>, tier: &Partition
 }
 
 /// Deletes the records below `offset` from tiered storage, if the topic uses it. Must precede their local deletion, which
-/// would otherwise look like an eviction.
+/// would otherwise look like an eviction. The caller holds the returned lock until then.
 ///
 /// # Errors
 /// If leadership has moved or the metadata quorum is unavailable.
-pub(crate) async fn delete_tiered_records(
+pub(crate) async fn delete_tiered_records<'a>(
     cluster: &Arc<Cluster>,
-    partition: &Partition,
+    partition: &'a Partition,
     offset: i64,
-) -> Result<(), ErrorCode> {
-    if !partition.is_tiering_enabled() || cluster.image().backup().is_none() || offset <= partition.log_start_offset() {
-        return Ok(());
+) -> Result<MutexGuard<'a, ()>, ErrorCode> {
+    let leader_epoch = partition.leader_epoch();
+    let log_start = partition.lock_log_start().await;
+    // `offset` may mean other records in a later epoch.
+    if partition.leader_epoch() != leader_epoch {
+        return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    let change = BackupChange::AdvanceStart {
-        partition: partition.id(),
-        leader_epoch: partition.leader_epoch(),
-        offset,
-        position: 0,
-    };
-    cluster.change_backup(change).await.map_err(|error| error.error)
+    if partition.is_tiering_enabled() && cluster.image().backup().is_some() && offset > partition.log_start_offset() {
+        let change = BackupChange::AdvanceStart { partition: partition.id(), leader_epoch, offset, position: 0 };
+        cluster.change_backup(change).await.map_err(|error| error.error)?;
+    }
+    Ok(log_start)
 }

@@ -138,7 +138,7 @@ async fn delete(
     if offset < 0 || offset > high_watermark {
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    delete_tiered_records(context.broker.cluster(), &partition, offset).await?;
+    let _log_start = delete_tiered_records(context.broker.cluster(), &partition, offset).await?;
     let target = Arc::clone(&partition);
     let result =
         disk_pool::run(WriterClass::Administrators, move || target.delete_records(offset, Trim::Request)).await;

@@ -64,11 +64,10 @@ async fn follow_log_start(mirrors: &Mirrors, led: &LedPartition) {
     let partition = Arc::clone(&led.partition);
     let source_start = lock(&led.progress).deleted_below(partition.log_start_offset());
     let offset = partition.deletable_end_offset(source_start);
-    if offset <= partition.log_start_offset()
-        || delete_tiered_records(&mirrors.cluster, &partition, offset).await.is_err()
-    {
+    if offset <= partition.log_start_offset() {
         return;
     }
+    let Ok(_log_start) = delete_tiered_records(&mirrors.cluster, &led.partition, offset).await else { return };
     let delete = move || partition.follow_source_start(offset, source_start);
     if let Ok(Err(error)) = disk_pool::run(WriterClass::Administrators, delete).await {
         warn!(partition = %led.partition, %error, "cannot delete the records that the mirror's source has deleted; retrying");

@@ -21,6 +21,8 @@ pub(in crate::partition) struct BackupState {
     pub(super) fields: Mutex<Fields>,
     /// Held from the check of an eviction until the log start offset has moved.
     pub(in crate::partition) eviction: Mutex<()>,
+    /// See [`Partition::lock_log_start`].
+    log_start: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -96,7 +98,8 @@ impl BackupState {
     pub(in crate::partition) fn new() -> BackupState {
         // A check that was requested before a restart is forgotten, so every log starts with one.
         let fields = Mutex::new(Fields { tier_check: Some(TierCheck::default()), ..Fields::default() });
-        BackupState { tiered_start_offset: AtomicI64::new(NOT_TIERED), fields, eviction: Mutex::default() }
+        let tiered_start_offset = AtomicI64::new(NOT_TIERED);
+        BackupState { tiered_start_offset, fields, eviction: Mutex::default(), log_start: Default::default() }
     }
 
     pub(in crate::partition) fn tiered_start_offset(&self) -> Option<i64> {
@@ -184,6 +187,12 @@ impl Partition {
     /// [`Partition::tier`] follows once the leader has recorded the setting.
     pub(crate) fn is_tiering_enabled(&self) -> bool {
         self.local_retention().is_some()
+    }
+
+    /// Held while records are deleted, first in the metadata and then in the log, and while the partition enters tiered storage.
+    /// That copies the log's start into the metadata, and would undo the first half of a deletion.
+    pub(crate) async fn lock_log_start(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.backup.log_start.lock().await
     }
 
     /// The offset below which replicas need no records, because those stay in tiered storage or have been deleted. A leader that
