@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
+use client::{Acks, OutgoingRecord, Producer};
 use protocol::ErrorCode;
+use protocol::records::Codec;
+use test_support::backup::run;
 use test_support::fault_injection::InjectedFault;
 use test_support::log_dirs::{describe, log_dirs_setting, placement, request_move, until_dirs};
 
@@ -134,4 +137,25 @@ async fn copy_of_a_directory_from_before_its_first_records_is_out_of_date() {
     nodes.up[&2].await_line(&["log directory out of date"]);
     nodes.until_in_sync(1, TOPIC).await;
     check_acknowledged(&cluster, TOPIC, &written).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_copy_of_a_directory_is_reported_for_partitions_without_another_replica() {
+    let root = tempfile::tempdir().unwrap();
+    let ((mut nodes, dirs), copy) = (start(&root), root.path().join("copy"));
+    run(&nodes.up[&1].address, "kafka-topics --create --topic alone --replica-assignment 2,2");
+    let cluster = nodes.client().await;
+    let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
+    for partition in 0..2 {
+        producer.send("alone", partition, &[OutgoingRecord::default()]).await.unwrap();
+    }
+    until_dirs(&cluster, 2, |dirs| placement(dirs, "alone").iter().all(|placed| placed.len() == 1)).await;
+    nodes.stop(2);
+    runbook::copy(&dirs[1][1], &copy);
+    nodes.restart_all();
+    assert!(!nodes.up[&2].log().contains("may be out of date"));
+    nodes.stop(2);
+    runbook::copy(&copy, &dirs[1][1]);
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["partitions without another replica may be out of date", "first=alone-", "count=1"]);
 }

@@ -9,7 +9,7 @@ use protocol::{ErrorCode, Uuid};
 use raft::{BrokerEpochMarker, OsDisk, ProposeError, Quorum};
 use state::cluster::{
     BrokerIncarnation, BrokerRegistration, Command, CommandResult, Listener, Loss, MetadataVersion, PartitionId,
-    RegisterBroker, ReplicaFinding, ReplicaReport, Topic,
+    PartitionState, RegisterBroker, ReplicaFinding, ReplicaReport, Topic,
 };
 use storage::dir_set::{DirSet, Replica};
 use storage::{StorageError, TopicPartition};
@@ -83,10 +83,7 @@ pub(super) async fn register(
         match propose_until_applied(quorum, command).await?.into_broker_epoch() {
             Ok(epoch) => {
                 if is_stale {
-                    warn!(
-                        "the data directory is an older copy, or has lost files, or the broker was killed during shutdown; \
-                         missing records will be fetched from other brokers"
-                    );
+                    warn_of_stale_node(quorum, config);
                 }
                 let replica = BrokerIncarnation { broker_id: config.node_id, broker_epoch: epoch };
                 if reports_by_partition && lost_power {
@@ -276,14 +273,41 @@ async fn report_stale_dirs(
              brokers"
         );
     }
+    warn_of_sole_replicas(quorum, replica.broker_id, |local| dir_set.may_be_in(local, positions));
     report_loss(quorum, replica, affected, Loss::Partial).await
+}
+
+fn warn_of_stale_node(quorum: &Quorum, config: &BrokerConfig) {
+    warn!(
+        "the data directory is an older copy, or has lost files, or the broker was killed during shutdown; missing records \
+         will be fetched from other brokers"
+    );
+    warn_of_sole_replicas(quorum, config.node_id, |_| true);
+}
+
+/// No other replica can show what such a partition lacks, so only the operator can tell.
+fn warn_of_sole_replicas(quorum: &Quorum, broker_id: i32, may_be_outdated: impl Fn(&Replica) -> bool) {
+    let image = quorum.image();
+    let sole = image.topics().flat_map(|topic| replicas(topic, |state| state.is_sole_replica(broker_id)));
+    let mut affected = sole.filter(may_be_outdated);
+    if let Some(first) = affected.next() {
+        warn!(
+            first = %first.partition,
+            count = 1 + affected.count(),
+            "partitions without another replica may be out of date; if a disk is an older copy, they lack its later records and \
+             use those offsets again: stop the broker and mount the current disk, or reset their consumer groups"
+        );
+    }
 }
 
 /// The broker's replicas of `topic`, except those of partitions that have no other.
 pub(super) fn replicated_partitions(topic: &Topic, broker_id: i32) -> impl Iterator<Item = Replica> {
-    let replicated = (0..).zip(&topic.partitions).filter(move |(_, state)| !state.is_sole_replica(broker_id));
-    let local = replicated.filter(move |(_, state)| state.replicas.contains(&broker_id));
-    local.map(|(index, _)| Replica {
+    replicas(topic, move |state| state.replicas.contains(&broker_id) && !state.is_sole_replica(broker_id))
+}
+
+fn replicas(topic: &Topic, is_wanted: impl Fn(&PartitionState) -> bool) -> impl Iterator<Item = Replica> {
+    let wanted = (0..).zip(&topic.partitions).filter(move |(_, state)| is_wanted(state));
+    wanted.map(|(index, _)| Replica {
         partition: TopicPartition { topic: Arc::clone(&topic.name), index },
         topic_id: topic.id,
     })
