@@ -104,24 +104,57 @@ async fn damaged_log_of_a_reassigned_replica_is_kept_and_not_announced_for_repai
     assert_eq!(segments(&nodes, 3), kept);
 }
 
+fn lose_topic_id(nodes: &TestCluster, id: i32) {
+    fs::write(partition_dir(nodes, id).join("partition.metadata"), "").unwrap();
+    let inventory = nodes.data_dirs()[&id].join(INVENTORY);
+    fs::write(&inventory, fs::read_to_string(&inventory).unwrap().replace(TOPIC, "jept")).unwrap();
+}
+
+fn rename_stray_back(nodes: &TestCluster, id: i32) {
+    let mut paths = fs::read_dir(&nodes.data_dirs()[&id]).unwrap().map(|entry| entry.unwrap().path());
+    fs::rename(paths.find(|path| path.to_string_lossy().ends_with("-stray")).unwrap(), partition_dir(nodes, id))
+        .unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_replica_whose_topic_id_is_lost_stays_offline_until_its_directory_is_renamed_back() {
-    let mut nodes = start_with_partition(&[3]).await;
+    for is_checkpointed in [true, false] {
+        let mut nodes = start_with_partition(&[3]).await;
+        let mut records = produce(&nodes, 2).await;
+        if is_checkpointed {
+            run(&nodes.up[&3].address, &format!("topic purge {TOPIC} --partition 0 --before 1"));
+            records -= 1;
+            nodes.stop(3);
+        } else {
+            nodes.kill(3);
+        }
+        lose_topic_id(&nodes, 3);
+        for _ in 0..2 {
+            nodes.restart_all();
+            nodes.up[&3].await_line(&["ERROR", "partition offline", "the directory is missing"]);
+            nodes.stop(3);
+        }
+        rename_stray_back(&nodes, 3);
+        nodes.restart_all();
+        assert_eq!(count_records(&nodes).await, records);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_in_sync_replica_whose_topic_id_is_lost_leads_once_its_directory_is_renamed_back() {
+    let mut nodes = start_with_partition(&[3, 2]).await;
+    run(&nodes.up[&1].address, &format!("config set --topic {TOPIC} min.insync.replicas=1"));
+    nodes.stop(2);
     let records = produce(&nodes, 2).await;
     nodes.stop(3);
-    let data_dir = nodes.data_dirs().remove(&3).unwrap();
-    fs::write(partition_dir(&nodes, 3).join("partition.metadata"), "").unwrap();
-    let inventory = fs::read_to_string(data_dir.join(INVENTORY)).unwrap();
-    fs::write(data_dir.join(INVENTORY), inventory.replace(TOPIC, "jept")).unwrap();
-    for _ in 0..2 {
-        nodes.restart_all();
-        nodes.up[&3].await_line(&["ERROR", "partition offline", "the directory is missing"]);
-        nodes.stop(3);
-    }
-    let mut paths = fs::read_dir(&data_dir).unwrap().map(|entry| entry.unwrap().path());
-    fs::rename(paths.find(|path| path.to_string_lossy().ends_with("-stray")).unwrap(), partition_dir(&nodes, 3))
-        .unwrap();
+    lose_topic_id(&nodes, 3);
     nodes.restart_all();
+    nodes.up[&3].await_line(&["partition directory set aside", "rename it back"]);
+    nodes.up[&3].await_line(&["no leader can be elected safely"]);
+    nodes.stop(3);
+    rename_stray_back(&nodes, 3);
+    nodes.restart_all();
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2).await;
     assert_eq!(count_records(&nodes).await, records);
 }
 

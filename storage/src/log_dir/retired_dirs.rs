@@ -13,7 +13,7 @@ use crate::error::StorageError;
 use crate::file_io::remove_file;
 use crate::log::PartitionLog;
 use crate::metadata_files::partition_inventory::InventoryEntry;
-use crate::metadata_files::partition_metadata::is_damaged_copy;
+use crate::metadata_files::partition_metadata::{self, is_damaged_copy};
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 use crate::{Deletion, removal};
@@ -100,26 +100,36 @@ impl LogDir {
         Ok(is_kept.then_some(aside))
     }
 
-    /// Like [`LogDir::set_aside`], if the directory had flushed records and nothing shows that they are not those of `topic_id`.
-    /// That topic's directory then counts as missing, until this one is renamed back. Otherwise returns `None` and does nothing.
+    /// Like [`LogDir::set_aside`], if the directory may have acknowledged records and nothing shows that they are not those of
+    /// `topic_id`. That topic's directory then counts as missing, until this one is renamed back. Returns the new path and the log
+    /// start offset, or `None` if it does nothing.
     pub fn set_aside_unidentified(
         &self,
         found: &PartitionDir,
         topic_id: Uuid,
-    ) -> Result<Option<PathBuf>, StorageError> {
+    ) -> Result<Option<(PathBuf, i64)>, StorageError> {
         let (disk, inventory, checkpoints) = (&*self.shared.disk, &self.shared.inventory, &self.shared.checkpoints);
         let partition = &found.partition;
-        let was_flushed = checkpoints.recovery_point_and_log_start(partition).0 > 0;
+        let (recovery_point, log_start_offset) = checkpoints.recovery_point_and_log_start(partition);
+        // A power failure before the first flush can leave records without an ID, and none of them was acknowledged.
+        let has_records =
+            || recovery_point > 0 || !self.has_rebooted && may_have_records(disk, &self.partition_dir(partition));
         let is_foreign = found.topic_id.is_some_and(|id| !is_damaged_copy(id, topic_id));
-        if !was_flushed || is_foreign || inventory.get(partition).is_some() {
+        if is_foreign || inventory.get(partition).is_some() || !has_records() {
             return Ok(None);
         }
-        let aside = self.rename_aside(partition, STRAY_SUFFIX, Duration::ZERO)?;
+        let aside = self.rename_keeping_checkpoints(partition, STRAY_SUFFIX, Duration::ZERO)?;
+        disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))?;
         inventory.record(disk, partition, InventoryEntry::without_records(topic_id));
         // A full disk must not keep the directory offline, and the next checkpoint writes the entry.
         let _ = inventory.flush(disk, checkpoints);
+        // A repair removes that entry, so the directory needs its own ID to be accepted afterwards.
+        let identified = partition_metadata::write(disk, &aside, topic_id);
+        if let Err(error) = identified.and_then(|()| partition_metadata::sync(disk, &aside)) {
+            warn!(%partition, %error, "cannot rewrite partition.metadata; copy it from another replica if you need the directory");
+        }
         self.release_name(partition);
-        Ok(Some(aside))
+        Ok(Some((aside, log_start_offset)))
     }
 
     /// Deletes stray directories (partition directories that were renamed because they belong to no topic) if they have
@@ -152,6 +162,19 @@ impl LogDir {
         suffix: &str,
         delay: Duration,
     ) -> Result<PathBuf, StorageError> {
+        let renamed = self.rename_keeping_checkpoints(partition, suffix, delay)?;
+        self.shared.checkpoints.remove(partition);
+        self.shared.disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))?;
+        Ok(renamed)
+    }
+
+    /// The caller must flush the log directory.
+    fn rename_keeping_checkpoints(
+        &self,
+        partition: &TopicPartition,
+        suffix: &str,
+        delay: Duration,
+    ) -> Result<PathBuf, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
         let renamed = self.path.join(aside_name(partition, suffix));
@@ -162,9 +185,7 @@ impl LogDir {
             self.shared.pending_deletes.add_dir(renamed.clone(), delay);
         }
         disk.rename(&dir, &renamed).map_err(StorageError::io("rename", &dir))?;
-        self.shared.checkpoints.remove(partition);
         self.needs_recovery().remove(partition);
-        disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))?;
         Ok(renamed)
     }
 

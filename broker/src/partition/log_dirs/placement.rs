@@ -130,12 +130,12 @@ fn scan<'a>(log_dir: &LogDir, image: &'a Image) -> Result<Vec<PartitionRef<'a>>,
         let topic = found.topic_id.and_then(|id| image.topic_by_id(id));
         if topic.is_none()
             && let Some(namesake) = image.topic(&partition.topic)
-            && let Some(dir) = log_dir.set_aside_unidentified(&found, namesake.id)?
+            && let Some((dir, log_start)) = log_dir.set_aside_unidentified(&found, namesake.id)?
         {
             warn!(
-                %partition, dir = %dir.display(),
+                %partition, dir = %dir.display(), log_start,
                 "partition directory set aside: its topic ID is damaged; if it is this topic's and no other replica has its \
-                 records, stop the broker and rename it back"
+                 records, stop the broker and rename it back; if the partition then starts before log_start, purge it again"
             );
             continue;
         }
