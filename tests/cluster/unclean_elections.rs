@@ -118,18 +118,22 @@ fn consumer_passes_offsets_that_neither_tiered_storage_nor_the_leader_has() {
 
 #[test]
 fn longer_log_of_a_deposed_leader_does_not_replace_the_damaged_one_that_was_in_sync() {
-    let store = FakeS3::start(1);
-    let (mut nodes, address) = start(&store);
-    run_with_input(&address, "produce events", "c\nd\n");
-    run(&address, "config set --topic events segment.ms=1");
-    replace_leader(&mut nodes, &address, 2, 3);
-    for record in ["x", "y", "z"] {
-        run_with_input(&address, "produce events", record);
+    for epochs in [None, Some("junk"), Some("0\n1\n0 0\n")] {
+        let store = FakeS3::start(1);
+        let (mut nodes, address) = start(&store);
+        run_with_input(&address, "produce events", "c\nd\n");
+        run(&address, "config set --topic events segment.ms=1");
+        replace_leader(&mut nodes, &address, 2, 3);
+        for record in ["x", "y", "z"] {
+            run_with_input(&address, "produce events", record);
+        }
+        nodes.stop(3);
+        let dir = nodes.data_dirs()[&3].join("events-0");
+        fs::remove_file(dir.join("00000000000000000001.log")).unwrap();
+        epochs.into_iter().for_each(|damaged| fs::write(dir.join("leader-epoch-checkpoint"), damaged).unwrap());
+        nodes.restart_all();
+        nodes.up[&3].await_line(&["no leader can be elected safely", "the most complete log, on broker 3, is damaged"]);
     }
-    nodes.stop(3);
-    fs::remove_file(nodes.data_dirs()[&3].join("events-0/00000000000000000001.log")).unwrap();
-    nodes.restart_all();
-    nodes.up[&3].await_line(&["no leader can be elected safely", "the most complete log, on broker 3, is damaged"]);
 }
 
 #[test]

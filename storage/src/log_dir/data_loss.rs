@@ -111,9 +111,13 @@ impl LogDir {
             .map_or_else(|_| self.shared.checkpoints.recovery_point_and_log_start(partition).0, |end| end.offset)
     }
 
-    /// Returns the leader epoch that a log which cannot be opened has recorded for `offset`, if that file is readable.
-    pub fn recorded_epoch(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
-        LeaderEpochs::open(&*self.shared.disk, &self.partition_dir(partition)).ok()??.epoch_for_offset(offset)
+    /// Returns the leader epoch of the last intact record, at `offset`, of a log that cannot be opened. No checksum covers it in
+    /// the file of epochs or in a batch, and one that is too early can lose an election, so the later one counts.
+    pub fn last_intact_epoch(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
+        let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
+        let recorded = LeaderEpochs::open(disk, &dir).ok().flatten().and_then(|epochs| epochs.epoch_for_offset(offset));
+        let mut newest_first = segment_bases(disk, &dir).unwrap_or_default().into_iter().rev();
+        recorded.max(newest_first.find_map(|base| IntactEnd::of_segment(disk, &dir, base).ok()?.epoch))
     }
 
     fn readable_tail(&self, dir: &Path, bases: &[i64]) -> Result<ReadableTail, StorageError> {

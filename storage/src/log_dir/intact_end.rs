@@ -15,14 +15,17 @@ use crate::segment::intact_batches::{segment_bases, visit_intact};
 pub(super) struct IntactEnd {
     /// The offset after the last intact batch.
     pub(super) offset: i64,
-    /// The highest leader epoch in the last segment.
+    /// The highest leader epoch in the segment.
     pub(super) epoch: Option<i32>,
 }
 
 impl IntactEnd {
     /// Reads the last segment in `dir`.
     pub(super) fn read(disk: &dyn Disk, dir: &Path) -> Result<IntactEnd, StorageError> {
-        let Some(base) = segment_bases(disk, dir)?.pop() else { return Ok(IntactEnd::default()) };
+        segment_bases(disk, dir)?.pop().map_or(Ok(IntactEnd::default()), |base| IntactEnd::of_segment(disk, dir, base))
+    }
+
+    pub(super) fn of_segment(disk: &dyn Disk, dir: &Path, base: i64) -> Result<IntactEnd, StorageError> {
         let gaps_end = copied_gaps::read(disk, dir)?;
         let (mut end, mut next_position) = (IntactEnd { offset: base, epoch: None }, 0);
         visit_intact(disk, dir, base, |batch, position| {

@@ -173,7 +173,7 @@ impl Partitions {
                         let error = trimmed.err().unwrap_or(error);
                         warn!(partition = %name, %error, "replica stays offline until it can be repaired; its files are kept");
                         let end_offset = log_dir.readable_end(&name);
-                        (end_offset, log_dir.recorded_epoch(&name, end_offset - 1))
+                        (end_offset, log_dir.last_intact_epoch(&name, end_offset - 1))
                     }
                 };
                 self.offline.alter(&key, |_, _| RepairStage::Unreadable { end_offset, last_epoch, is_damaged });
