@@ -3,13 +3,14 @@
 //! A caller names its reason, and the facts are looked up here. They may have changed since the caller's decision, so a refusal
 //! only leaves the records in place. Everything here blocks on the disk.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use state::cluster::{Image, PartitionBackup, PartitionState};
 use state::replica::PartitionFollower;
 use storage::removal::permit;
-use storage::{Deletion, LogConfig, PartitionLog, StorageError};
+use storage::{Deletion, LogConfig, PartitionLog, ReadError, StorageError};
 use tracing::{info, warn};
 
 use crate::clock::wall_ms;
@@ -99,6 +100,12 @@ impl Partition {
         let _eviction = lock(&self.backup.eviction);
         self.prepare_trim(below, trim)?;
         log.apply_retention_below(config, below, now_ms)
+    }
+
+    /// Copies the records from `offset` on out of the log. An eviction meanwhile would make that fail.
+    pub(super) fn copy_tail(&self, offset: i64) -> Result<PathBuf, ReadError> {
+        let _eviction = lock(&self.backup.eviction);
+        self.log().copy_tail(offset)
     }
 
     /// Drops a follower's records from `offset` on, which its leader lacks.

@@ -245,7 +245,7 @@ impl Partition {
     pub(in crate::partition) fn save_committed_tail(&self, offset: i64) {
         let high_watermark = self.high_watermark();
         let records = if offset < high_watermark { "committed records" } else { "records that may be committed" };
-        match self.log().copy_tail(offset) {
+        match self.copy_tail(offset) {
             Ok(copy) => {
                 error!(partition = %self, offset, high_watermark, copy = %copy.display(), "truncating {records} after an unclean leader election; a copy of them is kept")
             }
@@ -258,7 +258,7 @@ impl Partition {
     /// Likewise for records that have lost a comparison of logs. They were uncommitted, unless the leader had lost them
     /// unnoticed and has used their offsets again, which looks the same.
     pub(in crate::partition) fn save_disputed_tail(&self, offset: i64) {
-        match self.log().copy_tail(offset) {
+        match self.copy_tail(offset) {
             Ok(copy) => {
                 warn!(partition = %self, offset, copy = %copy.display(), "log truncated: the leader was elected without this replica and has other records; a copy is kept, in case the leader's disk was rolled back")
             }

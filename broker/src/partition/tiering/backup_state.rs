@@ -237,7 +237,7 @@ impl Partition {
     /// Copies the records that tiered storage has lost out of a log that is about to be emptied. Blocks on the disk.
     pub(in crate::partition) fn save_records_lost_from_tier(&self) {
         let Some(check) = self.tier_check().filter(|check| check.has_found_damage) else { return };
-        match self.log().copy_tail(check.next_offset) {
+        match self.copy_tail(check.next_offset) {
             Ok(copy) => {
                 error!(partition = %self, copy = %copy.display(), "cannot upload records that tiered storage has lost; a copy of them is kept")
             }
