@@ -159,6 +159,27 @@ async fn last_in_sync_replica_whose_topic_id_is_lost_leads_once_its_directory_is
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unidentified_directory_of_a_deleted_topic_is_not_accepted_when_it_is_renamed_back() {
+    let mut nodes = start_with_partition(&[2, 3]).await;
+    produce(&nodes, 4).await;
+    nodes.stop(3);
+    lose_topic_id(&nodes, 3);
+    let address = nodes.up[&1].address.clone();
+    run(&address, &format!("topic delete {TOPIC}"));
+    let settings = "--replica-assignment 2:3 --config min.insync.replicas=1";
+    run(&address, &format!("kafka-topics --create --topic {TOPIC} {settings}"));
+    let records = produce(&nodes, 2).await;
+    nodes.stop(2);
+    nodes.restart_some(&[3]);
+    nodes.stop(3);
+    rename_stray_back(&nodes, 3);
+    nodes.restart_all();
+    nodes.up[&3].await_line(&["stray partition directory set aside"]);
+    nodes.until_partitions(1, TOPIC, |partitions| partitions[0].isr.len() == 2).await;
+    assert_eq!(count_records(&nodes).await, records);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_leader_with_missing_directory_does_not_truncate_followers() {
     let mut nodes = start_with_partition(&[1, 2, 3]).await;
     let records = produce(&nodes, RECORDS).await;

@@ -82,6 +82,17 @@ impl PartitionState {
         self.isr.iter().chain(&self.elr).chain(&self.log_election.candidates).copied()
     }
 
+    /// Whether a replica has had all committed records on some disk, so that it may have their only copy.
+    pub fn may_have_only_copy(&self, broker_id: i32) -> bool {
+        self.is_sole_replica(broker_id)
+            || self.electable_replicas().any(|id| id == broker_id)
+            || self.was_in_sync_until_loss(broker_id)
+    }
+
+    fn was_in_sync_until_loss(&self, broker_id: i32) -> bool {
+        self.log_election.losses.iter().any(|loss| loss.broker_id == broker_id && loss.in_sync_copy.is_some())
+    }
+
     /// Makes a replica ineligible to lead until its log has been compared with the others. Used after a restart, and
     /// after a follower reports that the leader lacks records.
     pub(super) fn demote_to_candidate(&mut self, broker_id: i32) {
@@ -134,9 +145,8 @@ impl PartitionState {
     /// Whether a `damaged` log may have committed records that one which ends at `end` lacks. A deposed leader's log can be the
     /// longer one, with uncommitted records in their place.
     fn may_have_more_records(&self, damaged: &LogReport, end: LogPosition) -> bool {
-        let was_in_sync = |loss: &ReplicaLoss| loss.broker_id == damaged.broker_id && loss.in_sync_copy.is_some();
         let epoch = damaged.log.unreadable_epoch.unwrap_or(damaged.log.end_position().epoch);
-        damaged.log.end > end.end || (0..epoch).contains(&end.epoch) && self.log_election.losses.iter().any(was_in_sync)
+        damaged.log.end > end.end || (0..epoch).contains(&end.epoch) && self.was_in_sync_until_loss(damaged.broker_id)
     }
 
     /// Whether the log may be a copy from before the partition left tiered storage, whose start is then no deletion.

@@ -26,7 +26,7 @@ impl Partitions {
     ) -> Result<Vec<PartitionRef<'a>>, StorageError> {
         let mut found = Vec::new();
         for dir in self.opened_dirs() {
-            match self.resolve_journal_damage(dir).and_then(|()| scan(&dir.log_dir, image)) {
+            match self.resolve_journal_damage(dir).and_then(|()| scan(&dir.log_dir, image, self.node_id)) {
                 Ok(in_dir) => found.push((dir, in_dir)),
                 Err(error) => self.dir_set.fail_at_startup(dir.position, error)?,
             }
@@ -123,13 +123,15 @@ impl Partitions {
 }
 
 /// Returns the partitions in `log_dir` that belong to a topic of the image, and sets the others aside.
-fn scan<'a>(log_dir: &LogDir, image: &'a Image) -> Result<Vec<PartitionRef<'a>>, StorageError> {
+fn scan<'a>(log_dir: &LogDir, image: &'a Image, node_id: i32) -> Result<Vec<PartitionRef<'a>>, StorageError> {
     let mut known = Vec::new();
     for found in log_dir.partitions()? {
         let partition = &found.partition;
         let topic = found.topic_id.and_then(|id| image.topic_by_id(id));
+        // A replica that is out of sync may have missed the deletion of an earlier topic, whose records must not get this ID.
         if topic.is_none()
             && let Some(namesake) = image.topic(&partition.topic)
+            && namesake.partition(partition.index).is_some_and(|state| state.may_have_only_copy(node_id))
             && let Some((dir, log_start)) = log_dir.set_aside_unidentified(&found, namesake.id)?
         {
             warn!(
