@@ -1,6 +1,7 @@
 //! An unclean leader uses offsets again that an earlier one had written. What refers to the old records must not hide the new ones.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use test_support::backup::{
@@ -118,6 +119,7 @@ fn consumer_passes_offsets_that_neither_tiered_storage_nor_the_leader_has() {
 
 #[test]
 fn longer_log_of_a_deposed_leader_does_not_replace_the_damaged_one_that_was_in_sync() {
+    const LEADER_EPOCH_POSITION: u64 = 12;
     for epochs in [None, Some("junk"), Some("0\n1\n0 0\n")] {
         let store = FakeS3::start(1);
         let (mut nodes, address) = start(&store);
@@ -130,7 +132,11 @@ fn longer_log_of_a_deposed_leader_does_not_replace_the_damaged_one_that_was_in_s
         nodes.stop(3);
         let dir = nodes.data_dirs()[&3].join("events-0");
         fs::remove_file(dir.join("00000000000000000001.log")).unwrap();
-        epochs.into_iter().for_each(|damaged| fs::write(dir.join("leader-epoch-checkpoint"), damaged).unwrap());
+        if let Some(damaged) = epochs {
+            fs::write(dir.join("leader-epoch-checkpoint"), damaged).unwrap();
+            let last = fs::File::options().write(true).open(dir.join("00000000000000000002.log")).unwrap();
+            last.write_all_at(&0_i32.to_be_bytes(), LEADER_EPOCH_POSITION).unwrap();
+        }
         nodes.restart_all();
         nodes.up[&3].await_line(&["no leader can be elected safely", "the most complete log, on broker 3, is damaged"]);
     }

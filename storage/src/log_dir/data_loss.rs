@@ -116,8 +116,10 @@ impl LogDir {
     pub fn last_intact_epoch(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         let recorded = LeaderEpochs::open(disk, &dir).ok().flatten().and_then(|epochs| epochs.epoch_for_offset(offset));
-        let mut newest_first = segment_bases(disk, &dir).unwrap_or_default().into_iter().rev();
-        recorded.max(newest_first.find_map(|base| IntactEnd::of_segment(disk, &dir, base).ok()?.epoch))
+        let newest_first = segment_bases(disk, &dir).unwrap_or_default().into_iter().rev();
+        // The last segment may have a single batch.
+        let in_batches = newest_first.filter_map(|base| IntactEnd::of_segment(disk, &dir, base).ok()?.epoch).take(2);
+        recorded.max(in_batches.max())
     }
 
     fn readable_tail(&self, dir: &Path, bases: &[i64]) -> Result<ReadableTail, StorageError> {
