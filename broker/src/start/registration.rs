@@ -295,7 +295,8 @@ fn warn_of_sole_replicas(quorum: &Quorum, broker_id: i32, may_be_outdated: impl 
             first = %first.partition,
             count = 1 + affected.count(),
             "partitions without another replica may be out of date; if a disk is an older copy, they lack its later records and \
-             use those offsets again: stop the broker and mount the current disk, or reset their consumer groups"
+             use those offsets again: reset their consumer groups, or save what has been written since and go back to the \
+             newer disk, where this warning appears once more"
         );
     }
 }

@@ -22,7 +22,7 @@ pub(super) const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
 /// The warning that is logged at each start while there are stray directories.
 const STRAYS_WARNING: &str = "found stray partition directories that are no replicas of this broker; move or remove each -stray directory if \
-     you do not need its records";
+     you do not need its records; if its partition is offline and has no directory, stop the broker and rename it back";
 /// The maximum file name length on common file systems.
 const NAME_MAX_BYTES: usize = 255;
 
