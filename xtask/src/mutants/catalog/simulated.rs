@@ -22,8 +22,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "follower-applies-retention",
         file: "broker/src/partition/maintenance/retention.rs",
-        find: "config().delete && self.is_leader()",
-        replace: "config().delete && (self.is_leader() || MUTATED)",
+        find: "let may_delete = || self.log().config().delete && self.is_leader();",
+        replace: "let may_delete = || self.log().config().delete && (self.is_leader() || MUTATED);\n        let config = LogConfig { delete: may_delete(), ..config };",
     },
     SimulatedMutant {
         name: "own-retention-default-applies",
