@@ -118,7 +118,7 @@ async fn deletion_and_retention_cover_both_tiers_and_free_the_bucket() {
     assert_records(&cluster, "events", 800..900).await;
 }
 
-/// The moment of entry cannot be chosen, so deletions keep running on many partitions until all have entered.
+/// The moment of entry cannot be chosen, so deletions run on many new partitions at once.
 #[tokio::test]
 async fn deletions_last_while_partitions_enter_tiered_storage() {
     const PARTITIONS: i32 = 16;
