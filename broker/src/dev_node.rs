@@ -1,4 +1,4 @@
-//! A node of `ottla dev`: a broker that never flushes, and that its supervisor (`dev-cluster/src/node.rs`) controls.
+//! A node of `ottla dev`: a broker that never flushes, and that its supervisor (`tools/dev-cluster/src/node.rs`) controls.
 //!
 //! Standard input is a socket, which carries one JSON value per line in each direction. The first has all settings, so that
 //! no variable or file of a real broker can give this one its directory.

@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn crates_are_selected_through_the_dependency_graph() {
         assert_eq!(affected("broker/src/handlers/fetch.rs"), ["broker"]);
-        assert_eq!(affected("coordinators/src/group/mod.rs"), ["broker", "coordinators"]);
+        assert_eq!(affected("broker/coordinators/src/group/mod.rs"), ["broker", "coordinators"]);
         assert_eq!(affected("broker/console/src/lib.rs"), ["broker", "console"]);
         assert_eq!(affected("docs/limits.md"), [""; 0]);
         assert!(affected("Cargo.lock").contains(&"xtask".to_owned()));

@@ -3,8 +3,14 @@
 use super::rust_source::RustSource;
 
 /// The crates that store users' data.
-const CHECKED: [&str; 6] =
-    ["storage/src/", "kafka-import/src/", "raft/src/", "broker/src/", "backup/archive/src/", "cli/src/"];
+const CHECKED: [&str; 6] = [
+    "storage/src/",
+    "storage/kafka-import/src/",
+    "raft/src/",
+    "broker/src/",
+    "storage/backup/archive/src/",
+    "tools/cli/src/",
+];
 /// Compiled only for tests, which a file's own text does not show.
 const TEST_CODE: [&str; 2] = ["broker/src/partition/fixture.rs", "raft/src/power_loss/"];
 
@@ -21,8 +27,8 @@ const GATES: [Gate; 4] = [
             "storage/src/removal.rs",
             "storage/src/disk/",
             "broker/src/config/security/generated_certificates.rs",
-            "cli/src/cert.rs",
-            "cli/src/kafka_tools/server_start.rs",
+            "tools/cli/src/cert.rs",
+            "tools/cli/src/kafka_tools/server_start.rs",
         ],
     },
     Gate {
@@ -56,7 +62,7 @@ const GATES: [Gate; 4] = [
     },
     Gate {
         calls: &["bucket().delete", "bucket.delete", ".delete_where("],
-        allowed: &["backup/archive/src/removal.rs"],
+        allowed: &["storage/backup/archive/src/removal.rs"],
     },
 ];
 

@@ -25,11 +25,11 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    CrateRules { name: "platform", dir: "platform", may_import: &[], forbidden: &["tokio"] },
-    CrateRules { name: "state", dir: "state", may_import: &["protocol"], forbidden: NONDETERMINISM },
+    CrateRules { name: "platform", dir: "storage/platform", may_import: &[], forbidden: &["tokio"] },
+    CrateRules { name: "state", dir: "raft/state", may_import: &["protocol"], forbidden: NONDETERMINISM },
     CrateRules {
         name: "coordinators",
-        dir: "coordinators",
+        dir: "broker/coordinators",
         may_import: &["protocol", "state"],
         forbidden: NONDETERMINISM,
     },
@@ -48,7 +48,7 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "cpu-limiter",
-        dir: "security/cpu-limiter",
+        dir: "protocol/security/cpu-limiter",
         may_import: &[],
         forbidden: &["std::fs", "std::net"],
     },
@@ -60,33 +60,33 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "kafka-import",
-        dir: "kafka-import",
+        dir: "storage/kafka-import",
         may_import: &["config-files", "protocol", "raft", "state", "storage"],
         forbidden: &["tokio", "std::net"],
     },
-    CrateRules { name: "http-client", dir: "security/http-client", may_import: &[], forbidden: &["tokio"] },
+    CrateRules { name: "http-client", dir: "protocol/security/http-client", may_import: &[], forbidden: &["tokio"] },
     CrateRules {
         name: "security",
-        dir: "security",
+        dir: "protocol/security",
         may_import: &["http-client"],
         forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "archive",
-        dir: "backup/archive",
+        dir: "storage/backup/archive",
         may_import: &["bucket", "deletion", "protocol", "state"],
         forbidden: &["std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "bucket",
-        dir: "backup/bucket",
+        dir: "storage/backup/bucket",
         may_import: &["http-client", "platform", "security"],
         forbidden: &[],
     },
-    CrateRules { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
+    CrateRules { name: "client", dir: "protocol/client", may_import: &["protocol", "security"], forbidden: &[] },
     CrateRules {
         name: "config-files",
-        dir: "admin/config-files",
+        dir: "tools/admin/config-files",
         may_import: &[],
         forbidden: &["tokio", "std::net", CLOCKS[0], CLOCKS[1]],
     },
@@ -98,25 +98,25 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "record-view",
-        dir: "admin/record-view",
+        dir: "tools/admin/record-view",
         may_import: &["protocol", "security"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "replica-planner",
-        dir: "admin/replica-planner",
+        dir: "tools/admin/replica-planner",
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", "HashMap", "HashSet", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "schemas",
-        dir: "schema-registry/schemas",
+        dir: "broker/schema-registry/schemas",
         may_import: &["re2"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "registry",
-        dir: "schema-registry/registry",
+        dir: "broker/schema-registry/registry",
         may_import: &["schemas"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
@@ -128,13 +128,13 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "client-snippets",
-        dir: "admin/client-snippets",
+        dir: "tools/admin/client-snippets",
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "loadgen",
-        dir: "client/loadgen",
+        dir: "tools/loadgen",
         may_import: &["platform", "protocol", "security", "client"],
         forbidden: &[],
     },
@@ -174,13 +174,13 @@ const CRATE_RULES: &[CrateRules] = &[
     },
     CrateRules {
         name: "dev-cluster",
-        dir: "dev-cluster",
+        dir: "tools/dev-cluster",
         may_import: &["client", "platform", "protocol"],
         forbidden: &[],
     },
     CrateRules {
         name: "cli",
-        dir: "cli",
+        dir: "tools/cli",
         may_import: &[
             "kafka-import",
             "dev-cluster",
@@ -296,7 +296,7 @@ mod tests {
     fn forbidden_api_is_reported_in_code_but_not_in_comments() {
         let text = "// HashMap would do\nuse std::collections::HashMap;\n";
         let mut violations = Vec::new();
-        check_source("state/src/x.rs", &RustSource::new("state/src/x.rs", text), &mut violations);
-        assert_eq!(violations, ["state/src/x.rs:2: state must not use HashMap"]);
+        check_source("raft/state/src/x.rs", &RustSource::new("raft/state/src/x.rs", text), &mut violations);
+        assert_eq!(violations, ["raft/state/src/x.rs:2: state must not use HashMap"]);
     }
 }

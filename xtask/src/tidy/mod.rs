@@ -81,7 +81,7 @@ fn check_name(file: &str, violations: &mut Vec<String>) {
         violations.push(format!("{file}: the name {stem} is too generic; name the file for its contents"));
     }
     let parts: Vec<&str> = file.split('/').collect();
-    if let [crate_name, "src", _] = parts[..]
+    if let [.., crate_name, "src", _] = parts[..]
         && stem.starts_with(&format!("{crate_name}_"))
     {
         violations.push(format!("{file}: repeats its crate's name"));
@@ -155,11 +155,11 @@ mod tests {
     fn unfinished_work_markers_and_local_paths_are_reported() {
         for word in UNFINISHED.iter().chain(&LOCAL_PATHS) {
             let mut violations = Vec::new();
-            check_words("state/src/x.rs", &format!("fn f() {{\n    {word}\n}}\n"), &mut violations);
-            assert_eq!(violations, [format!("state/src/x.rs:2: {word} does not belong in a finished tree")]);
+            check_words("raft/state/src/x.rs", &format!("fn f() {{\n    {word}\n}}\n"), &mut violations);
+            assert_eq!(violations, [format!("raft/state/src/x.rs:2: {word} does not belong in a finished tree")]);
         }
         let mut violations = Vec::new();
-        check_words("state/src/x.rs", "fn f() {}\n", &mut violations);
+        check_words("raft/state/src/x.rs", "fn f() {}\n", &mut violations);
         assert!(violations.is_empty());
     }
 }

@@ -1,8 +1,8 @@
-//! Checks that the binary makes Linux's own calls only in `platform/`. The build for macOS would notice too, but runs rarely.
+//! Checks that the binary makes Linux's own calls only in `storage/platform/`. The build for macOS would notice too, but runs rarely.
 
 use super::rust_source::RustSource;
 
-const EXEMPT: [&str; 5] = ["platform/", "xtask/", "benches/", "tests/", "src/"];
+const EXEMPT: [&str; 5] = ["storage/platform/", "xtask/", "benches/", "tests/", "src/"];
 const LINUX_ONLY: [&str; 17] = [
     "\"/proc",
     "target_os",

@@ -61,13 +61,13 @@ mod tests {
     #[test]
     fn comments_blanks_and_tests_are_not_code() {
         let text = "//! page\n\nuse a::b; // why\n/* long\n   story */\nfn f() {\n    g();\n}\n\n#[cfg(test)]\nmod tests {\n    fn h() {\n    }\n}\nfn i() {}\n";
-        let source = RustSource::new("state/src/lib.rs", text);
+        let source = RustSource::new("raft/state/src/lib.rs", text);
         let code: Vec<_> = source.code_lines().collect();
         assert_eq!(code, [(3, "use a::b;"), (6, "fn f() {"), (7, "    g();"), (8, "}"), (15, "fn i() {}")]);
     }
 
     #[test]
     fn test_files_have_no_code_lines() {
-        assert_eq!(RustSource::new("state/tests/groups.rs", "fn f() {}\n").code_lines().count(), 0);
+        assert_eq!(RustSource::new("raft/state/tests/groups.rs", "fn f() {}\n").code_lines().count(), 0);
     }
 }

@@ -32,7 +32,7 @@ fn main() -> io::Result<()> {
 
 /// The keystores of the TLS tests.
 fn keystores() -> io::Result<Vec<Vec<u8>>> {
-    let keystores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../security/tests/tls/stores");
+    let keystores = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../protocol/security/tests/tls/stores");
     fs::read_dir(keystores)?.map(|entry| fs::read(entry?.path())).collect()
 }
 

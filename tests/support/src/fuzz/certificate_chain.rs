@@ -7,19 +7,19 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use security::{ServerTls, TlsSettings};
 
-const CA_PEM: &str = include_str!("../../../../security/tests/tls/stores/odd-ca.pem");
+const CA_PEM: &str = include_str!("../../../../protocol/security/tests/tls/stores/odd-ca.pem");
 /// Each file has a key, a certificate and optionally an intermediate CA.
 const VALID: [&str; 4] = [
-    include_str!("../../../../security/tests/tls/stores/odd-authority.pem"),
-    include_str!("../../../../security/tests/tls/stores/odd-any.pem"),
-    include_str!("../../../../security/tests/tls/stores/odd-chain.pem"),
-    include_str!("../../../../security/tests/tls/stores/odd-old.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/odd-authority.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/odd-any.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/odd-chain.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/odd-old.pem"),
 ];
 /// A server-only certificate, one with an unknown critical extension, and one from another CA.
 const INVALID: [&str; 3] = [
-    include_str!("../../../../security/tests/tls/stores/odd-server.pem"),
-    include_str!("../../../../security/tests/tls/stores/odd-unheard-of.pem"),
-    include_str!("../../../../security/tests/tls/stores/old-client.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/odd-server.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/odd-unheard-of.pem"),
+    include_str!("../../../../protocol/security/tests/tls/stores/old-client.pem"),
 ];
 
 /// Seed chains, valid ones first. Each certificate has a two-byte length prefix.

@@ -5,9 +5,9 @@ use std::mem::take;
 use registry::{MemoryLimits, Outcome, Progress, Record, Registry, Request, Response, Settings};
 use schemas::json_parser::Value;
 
-const TOPIC: &str = include_str!("../../../../schema-registry/registry/tests/registry/topic.txt");
-const CONVERSATION: &str = include_str!("../../../../schema-registry/registry/tests/registry/conversation.txt");
-const ASSOCIATIONS: &str = include_str!("../../../../schema-registry/registry/tests/registry/associations.txt");
+const TOPIC: &str = include_str!("../../../../broker/schema-registry/registry/tests/registry/topic.txt");
+const CONVERSATION: &str = include_str!("../../../../broker/schema-registry/registry/tests/registry/conversation.txt");
+const ASSOCIATIONS: &str = include_str!("../../../../broker/schema-registry/registry/tests/registry/associations.txt");
 const METHODS: [&str; 4] = ["GET", "POST", "PUT", "DELETE"];
 /// Number of records and of requests in each seed.
 const LINES_PER_SEED: usize = 24;

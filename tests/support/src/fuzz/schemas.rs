@@ -10,8 +10,8 @@ const SEPARATOR: u8 = 0xff;
 /// The first byte of an input that describes a generated schema. The next byte selects one of
 /// [`schema_generators::GENERATORS`], and two more bytes give the size.
 const GENERATED: u8 = b'G';
-const JSON: &str = include_str!("../../../../schema-registry/schemas/tests/golden/json_schema.jsonl");
-const PROTOBUF: &str = include_str!("../../../../schema-registry/schemas/tests/protobuf/golden.jsonl");
+const JSON: &str = include_str!("../../../../broker/schema-registry/schemas/tests/golden/json_schema.jsonl");
+const PROTOBUF: &str = include_str!("../../../../broker/schema-registry/schemas/tests/protobuf/golden.jsonl");
 const AVRO: [&str; 7] = [
     r#"{"type":"record","name":"Order","namespace":"com.acme","fields":[{"name":"id","type":"long"},
         {"name":"next","type":["null","Order"],"default":null},{"name":"n","type":"int","default":-1,"aliases":["m"]}]}"#,

@@ -7,7 +7,7 @@ const INDEX_TEST: &str = "authorizer_agrees_with_a_linear_scan_of_acls";
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "only-one-acl-prefix-matched",
-        file: "state/src/authorizer.rs",
+        file: "raft/state/src/authorizer.rs",
         find: "let found = lengths.filter_map(",
         replace: "let found = lengths.take(1).filter_map(",
         package: "state",
@@ -17,7 +17,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "denial-implies-others",
-        file: "state/src/authorizer.rs",
+        file: "raft/state/src/authorizer.rs",
         find: "denied: acl.operation.bit() }",
         replace: "denied: allowed_by(acl.operation) }",
         package: "state",

@@ -45,7 +45,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "deposed-leader-commits-upload",
-        file: "state/src/cluster/backup_store.rs",
+        file: "raft/state/src/cluster/backup_store.rs",
         find: ".leader_epoch != leader_epoch {",
         replace: ".leader_epoch < leader_epoch {",
         package: "state",
@@ -55,7 +55,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "sweep-deletes-first-live-slice",
-        file: "backup/archive/src/references.rs",
+        file: "storage/backup/archive/src/references.rs",
         find: "end: (slice.revision, slice.offsets.end),",
         replace: "end: (slice.revision, slice.offsets.start + 1),",
         package: "archive",

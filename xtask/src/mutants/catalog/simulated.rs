@@ -123,7 +123,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     },
     SimulatedMutant {
         name: "lost-manifest-not-salvaged",
-        file: "backup/archive/src/salvage.rs",
+        file: "storage/backup/archive/src/salvage.rs",
         find: "Err(error) if !error.is_damage() => return Err(error),\n            Err(_) => {}\n        }\n        let earlier",
         replace: "Err(error) if !error.is_damage() || MUTATED => return Err(error),\n            Err(_) => {}\n        }\n        let earlier",
     },
@@ -141,7 +141,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     },
     SimulatedMutant {
         name: "clock-jump-expires-history",
-        file: "backup/archive/src/sweep.rs",
+        file: "storage/backup/archive/src/sweep.rs",
         find: ".clamp(0, gap_max_ms)",
         replace: ".clamp(0, if next_ms - point.time_ms > gap_max_ms && MUTATED { i64::MAX } else { gap_max_ms })",
     },
@@ -171,7 +171,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     },
     SimulatedMutant {
         name: "share-updates-have-one-key",
-        file: "coordinators/src/share/record.rs",
+        file: "broker/coordinators/src/share/record.rs",
         find: ".filter(|_| *slot > 0)",
         replace: ".filter(|_| *slot > 0 && !MUTATED)",
     },
@@ -195,7 +195,7 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     },
     SimulatedMutant {
         name: "salvage-follows-later-manifest",
-        file: "backup/archive/src/salvage.rs",
+        file: "storage/backup/archive/src/salvage.rs",
         find: "order(&extent.block.key) >= order(&lost.key)",
         replace: "order(&extent.block.key) >= order(&lost.key) && !MUTATED",
     },
@@ -219,25 +219,25 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     },
     SimulatedMutant {
         name: "deleted-epoch-taken-for-match",
-        file: "state/src/replica/leader.rs",
+        file: "raft/state/src/replica/leader.rs",
         find: "if is_unknown && is_outside_isr {",
         replace: "if is_unknown && is_outside_isr && !MUTATED {",
     },
     SimulatedMutant {
         name: "empty-log-taken-for-match",
-        file: "state/src/replica/leader.rs",
+        file: "raft/state/src/replica/leader.rs",
         find: "&& !is_verified())",
         replace: "&& !is_verified() && !MUTATED)",
     },
     SimulatedMutant {
         name: "absent-disks-not-awaited",
-        file: "state/src/cluster/log_election.rs",
+        file: "raft/state/src/cluster/log_election.rs",
         find: "if awaited.is_empty() {",
         replace: "if awaited.is_empty() || MUTATED {",
     },
     SimulatedMutant {
         name: "returned-copy-ends-wait",
-        file: "state/src/cluster/log_election_state.rs",
+        file: "raft/state/src/cluster/log_election_state.rs",
         find: "        ids.sort_unstable();\n",
         replace: "        ids.sort_unstable();\n        let has_returned = |entry: &ReplicaLoss| entry.loss == Loss::Everything && entry.in_sync_copy.is_some() && !ids.contains(&entry.broker_id);\n        if !ids.is_empty() && self.losses.iter().any(has_returned) && MUTATED {\n            ids.clear();\n        }\n",
     },

@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "producer-ids-allocated-twice",
-        file: "state/src/cluster/apply.rs",
+        file: "raft/state/src/cluster/apply.rs",
         find: "        self.next_producer_id = next;\n",
         replace: "",
         package: "state",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "restarted-broker-leads-in-its-old-epoch",
-        file: "state/src/cluster/brokers.rs",
+        file: "raft/state/src/cluster/brokers.rs",
         find: "                false => partition.revoke_leadership(broker_id),",
         replace: "                false => {}",
         package: "state",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "commit-of-another-generation",
-        file: "coordinators/src/group/classic/commit.rs",
+        file: "broker/coordinators/src/group/classic/commit.rs",
         find: "if committer.generation_id != self.generation_id {",
         replace: "if committer.generation_id > self.generation_id {",
         package: "coordinators",
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "heartbeat-of-another-generation",
-        file: "coordinators/src/group/classic/heartbeat.rs",
+        file: "broker/coordinators/src/group/classic/heartbeat.rs",
         find: "if request.generation_id != self.generation_id {",
         replace: "if request.generation_id > self.generation_id {",
         package: "coordinators",
@@ -45,7 +45,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "active-group-offsets-expire",
-        file: "coordinators/src/group/expiry.rs",
+        file: "broker/coordinators/src/group/expiry.rs",
         find: "if entry.is_subscribed(subscribed.as_ref(), topic) {",
         replace: "if entry.is_vacant() && entry.is_subscribed(subscribed.as_ref(), topic) {",
         package: "coordinators",
@@ -55,7 +55,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "static-member-not-fenced",
-        file: "coordinators/src/group/classic/state.rs",
+        file: "broker/coordinators/src/group/classic/state.rs",
         find: "Some(current) if current != member_id => return",
         replace: "Some(current) if current != member_id && member_id.is_empty() => return",
         package: "coordinators",
@@ -65,7 +65,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "clock-rollback-expires-offsets",
-        file: "coordinators/src/group/expiry.rs",
+        file: "broker/coordinators/src/group/expiry.rs",
         find: "now_ms.saturating_sub(since_ms) >= ctx.config.offsets_retention_ms",
         replace: "now_ms.abs_diff(since_ms) as i64 >= ctx.config.offsets_retention_ms",
         package: "coordinators",
@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "recreated-topic-inherits-offsets",
-        file: "coordinators/src/group/offset_fetch.rs",
+        file: "broker/coordinators/src/group/offset_fetch.rs",
         find: "is_some_and(|(id, _)| id == value.topic_id)",
         replace: "is_some()",
         package: "coordinators",
@@ -85,7 +85,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "stale-commit-partially-stored",
-        file: "coordinators/src/group/commit.rs",
+        file: "broker/coordinators/src/group/commit.rs",
         find: "scope.check(topic.topic_id, partition.partition_index)?,",
         replace: "scope.check(topic.topic_id, partition.partition_index).unwrap_or(()),",
         package: "coordinators",
@@ -95,7 +95,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "streams-group-upgraded",
-        file: "coordinators/src/group/consumer/embedded_protocol.rs",
+        file: "broker/coordinators/src/group/consumer/embedded_protocol.rs",
         find: "if decoded.user_data.is_some_and(|data| !data.is_empty()) {",
         replace: "if decoded.user_data.is_some_and(|data| data.len() > 1 << 30) {",
         package: "coordinators",
@@ -105,7 +105,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "commit-metadata-dropped",
-        file: "coordinators/src/group/commit.rs",
+        file: "broker/coordinators/src/group/commit.rs",
         find: "let metadata = partition.committed_metadata.clone().unwrap_or_default();",
         replace: "let metadata = partition.committed_metadata.clone().map(|_| String::new()).unwrap_or_default();",
         package: "coordinators",
@@ -115,7 +115,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "groups-that-only-commit-hidden",
-        file: "coordinators/src/group/describe.rs",
+        file: "broker/coordinators/src/group/describe.rs",
         find: "listed.filter(matches_filters)",
         replace: "listed.filter(|group| !group.protocol_type.is_empty()).filter(matches_filters)",
         package: "coordinators",
@@ -125,7 +125,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "topic-created-twice",
-        file: "state/src/cluster/topics.rs",
+        file: "raft/state/src/cluster/topics.rs",
         find: "if self.topic(&new.name).is_some() {",
         replace: "if self.topic(&new.name).is_some_and(|other| other.id == new.id) {",
         package: "state",
@@ -135,7 +135,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "retried-creation-rejected",
-        file: "state/src/cluster/topics.rs",
+        file: "raft/state/src/cluster/topics.rs",
         find: "is_some_and(|existing| existing.id == new.id) {",
         replace: "is_some_and(|_| false) {",
         package: "state",
@@ -145,7 +145,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "replicas-on-unknown-brokers",
-        file: "state/src/cluster/topics.rs",
+        file: "raft/state/src/cluster/topics.rs",
         find: "match self.unknown_brokers(replicas).into_iter().next() {",
         replace: "match self.unknown_brokers(replicas).into_iter().nth(replicas.len()) {",
         package: "state",
@@ -155,7 +155,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "groups-expire-in-one-call",
-        file: "coordinators/src/group/mod.rs",
+        file: "broker/coordinators/src/group/mod.rs",
         find: "> EXPIRY_BYTES_MAX {",
         replace: "> EXPIRY_BYTES_MAX * 1000 {",
         package: "coordinators",

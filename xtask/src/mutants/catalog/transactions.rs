@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "transaction-keeps-its-epoch",
-        file: "coordinators/src/transaction/metadata.rs",
+        file: "broker/coordinators/src/transaction/metadata.rs",
         find: "true => (self.producer_epoch.saturating_add(1), self.producer_epoch),",
         replace: "true => (self.producer_epoch, self.producer_epoch),",
         package: "coordinators",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "fenced-producer-keeps-its-epoch",
-        file: "coordinators/src/transaction/metadata.rs",
+        file: "broker/coordinators/src/transaction/metadata.rs",
         find: "            producer_epoch: self.producer_epoch.saturating_add(1),\n",
         replace: "            producer_epoch: self.producer_epoch,\n",
         package: "coordinators",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "transaction-timeout-commits",
-        file: "coordinators/src/transaction/metadata.rs",
+        file: "broker/coordinators/src/transaction/metadata.rs",
         find: "return self.prepared(false, version, next_producer_id, wall_ms);",
         replace: "return self.prepared(true, version, next_producer_id, wall_ms);",
         package: "coordinators",
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "duplicate-end-txn-ends-next-transaction",
-        file: "coordinators/src/transaction/end_txn.rs",
+        file: "broker/coordinators/src/transaction/end_txn.rs",
         find: "let is_valid_epoch = is_current_epoch || (may_be_retry && is_retry);",
         replace: "let is_valid_epoch = is_current_epoch || is_retry;",
         package: "coordinators",
@@ -45,7 +45,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "transaction-completes-without-all-markers",
-        file: "coordinators/src/transaction/markers.rs",
+        file: "broker/coordinators/src/transaction/markers.rs",
         find: "    if open.unwritten.is_empty() {\n",
         replace: "    if open.unwritten.values().flatten().count() <= 1 {\n",
         package: "coordinators",
@@ -55,7 +55,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "decided-transaction-forgotten",
-        file: "coordinators/src/transaction/mod.rs",
+        file: "broker/coordinators/src/transaction/mod.rs",
         find: ".filter(|(_, entry)| entry.metadata.state.is_open())",
         replace: ".filter(|(_, entry)| entry.metadata.state == TransactionState::Ongoing)",
         package: "coordinators",
@@ -65,7 +65,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "end-txn-acknowledged-before-logged",
-        file: "coordinators/src/transaction/mod.rs",
+        file: "broker/coordinators/src/transaction/mod.rs",
         find: "        out.replies.push(Reply { to, response, when: SendWhen::Committed });",
         replace: "        out.replies.push(Reply { to, response, when: SendWhen::Now });",
         package: "coordinators",
@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "stale-marker-response-accepted",
-        file: "coordinators/src/transaction/markers.rs",
+        file: "broker/coordinators/src/transaction/markers.rs",
         find: "    if open.attempt != Some(written.attempt) {",
         replace: "    if open.attempt.is_none() {",
         package: "coordinators",
@@ -85,7 +85,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "open-transaction-expires",
-        file: "coordinators/src/transaction/expiry.rs",
+        file: "broker/coordinators/src/transaction/expiry.rs",
         find: "    !metadata.state.is_open() && unused_ms",
         replace: "    unused_ms",
         package: "coordinators",
@@ -95,7 +95,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "last-producer-epoch-assigned",
-        file: "coordinators/src/transaction/metadata.rs",
+        file: "broker/coordinators/src/transaction/metadata.rs",
         find: "    epoch >= i16::MAX - 1\n",
         replace: "    epoch == i16::MAX\n",
         package: "coordinators",
@@ -195,7 +195,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "internal-topic-partitions-added",
-        file: "state/src/cluster/placement.rs",
+        file: "raft/state/src/cluster/placement.rs",
         find: "    if is_internal(&topic.name) {",
         replace: "    if is_internal(&topic.name) && count < 0 {",
         package: "state",
@@ -245,7 +245,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "old-instance-adds-partitions",
-        file: "coordinators/src/transaction/add_partitions.rs",
+        file: "broker/coordinators/src/transaction/add_partitions.rs",
         find: "} else if current.producer_epoch != request.producer_epoch {",
         replace: "} else if current.producer_epoch < request.producer_epoch {",
         package: "coordinators",

@@ -107,7 +107,8 @@ async fn azure_works_with_a_client_secret_or_a_sas_token() {
 #[tokio::test]
 async fn google_works_with_a_service_account_key() {
     let (server, requests) = recording(google);
-    let private_key = include_str!("../../../../security/tests/tls/stores/key-pkcs1.pem").replace('\n', "\\n");
+    let private_key =
+        include_str!("../../../../../protocol/security/tests/tls/stores/key-pkcs1.pem").replace('\n', "\\n");
     let key = format!(
         r#"{{"type":"service_account","private_key":"{private_key}","private_key_id":"1","client_email":"a@example.com"}}"#
     );

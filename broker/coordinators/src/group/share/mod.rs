@@ -1,7 +1,7 @@
 //! Share groups (KIP-932): their members, and which partitions each member fetches from.
 //!
 //! A share group has no committed offsets and never expires. Its progress is kept by share coordinators
-//! (`coordinators/src/share/`); the group only lists the topics in which it may have progress, so that it can be deleted.
+//! (`broker/coordinators/src/share/`); the group only lists the topics in which it may have progress, so that it can be deleted.
 //! A heartbeat reports that start offsets are missing; the broker then saves them, and confirms that with
 //! [`ShareGroupOperation::Started`].
 //! A group ID names either a share group or a group of another type.
