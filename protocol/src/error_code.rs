@@ -53,11 +53,6 @@ macro_rules! error_codes {
                     _ => Self::UNKNOWN_SERVER_ERROR.default_message(),
                 }
             }
-
-            #[deprecated(note = "renamed to `default_message`")]
-            pub fn sentence(self) -> &'static str {
-                self.default_message()
-            }
         }
     };
     (@ retriable) => { true };

@@ -34,11 +34,6 @@ pub use record::{Header, Headers, Record, RecordIter, RecordSet};
 pub use rewrite::{RewriteError, rewrite};
 pub use walk::{RecordOutline, WalkSummary, walk_records};
 
-#[deprecated(note = "renamed to `RecordOutline`")]
-pub type Outline = RecordOutline;
-#[deprecated(note = "renamed to `WalkSummary`")]
-pub type Walked = WalkSummary;
-
 /// The size of a batch header.
 pub const HEADER_LEN: usize = 61;
 

@@ -12,7 +12,7 @@ pub const REGISTRY_CHECK: &str = "registry";
 const SEPARATOR: &str = "\n";
 
 const LOGS_CHECK: &str = "logs";
-/// Follows the remedy of a failure. Earlier releases ignore it, and show a warning.
+/// Follows the remedy of a failure.
 const FAIL: &str = "fail";
 
 /// Whether the value of a [`WARNING_KEY`] entry says that a disk is full or stalled.
