@@ -21,8 +21,7 @@ pub struct QuorumDescription {
     pub voters: Vec<MemberDescription>,
     /// The non-voting members, sorted by node id.
     pub observers: Vec<MemberDescription>,
-    /// The node id and wall clock of each member that counts toward the majority of clocks. Empty from older releases.
-    #[serde(default)]
+    /// The node id and wall clock of each member that counts toward the majority of clocks.
     pub clocks_ms: Vec<(i32, Option<i64>)>,
 }
 

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use openraft::ServerState;
-use state::cluster::MetadataVersion;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::handles::RaftHandles;
@@ -29,10 +28,8 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
 async fn send_keepalives(node: &Node, handles: &RaftHandles, interval: Duration) {
     let (vote, membership, idle_times) = (handles.wal.vote(), handles.membership(), node.leader_lease.idle_times());
     let is_overdue = |id: &_| *id != handles.id && idle_times.get(id).is_none_or(|idle| *idle > interval);
-    let overdue =
-        membership.voter_ids().filter(is_overdue).filter_map(|id| Some((id, membership.membership().get_node(&id)?)));
-    let overdue: Vec<_> =
-        overdue.filter(|(_, member)| node.connections.metadata_version(member) >= MetadataVersion::V2).collect();
+    let with_member = |id| Some((id, membership.membership().get_node(&id)?));
+    let overdue: Vec<_> = membership.voter_ids().filter(is_overdue).filter_map(with_member).collect();
     if overdue.is_empty()
         || !vote.committed
         || vote.leader_id.node_id != handles.id

@@ -94,7 +94,7 @@ async fn announce_election(node: &Node, handles: &RaftHandles) -> bool {
     let mut commands = Vec::new();
     if let (None, Some(cluster_id)) = (handles.published.image().cluster_id(), node.cluster_id()) {
         commands.push(Command::ClusterCreated { cluster_id: cluster_id.clone(), features: BTreeMap::new() });
-        commands.extend(initial_version(node, handles));
+        commands.push(Command::RaiseMetadataVersion(initial_version(node, handles)));
     }
     commands.push(Command::ControllerElected {
         controller_id: node_id(handles.id),
@@ -104,11 +104,10 @@ async fn announce_election(node: &Node, handles: &RaftHandles) -> bool {
     handles.raft.client_write(Proposal(commands.into())).await.is_ok()
 }
 
-/// The command that gives a new cluster the latest metadata version that its members support. A member that has not
+/// The metadata version of a new cluster: the latest that its members support. A member that has not
 /// connected yet is assumed to run this release. Later, the version rises only when an upgrade is finalized.
-fn initial_version(node: &Node, handles: &RaftHandles) -> Option<Command> {
+fn initial_version(node: &Node, handles: &RaftHandles) -> MetadataVersion {
     let membership = handles.membership();
     let announced = membership.nodes().filter_map(|(_, member)| node.connections.announced_metadata_version(member));
-    let supported = announced.fold(MetadataVersion::LATEST, Ord::min);
-    (supported > MetadataVersion::V1).then_some(Command::RaiseMetadataVersion(supported))
+    announced.fold(MetadataVersion::LATEST, Ord::min)
 }

@@ -236,11 +236,7 @@ impl Node {
     pub(crate) async fn peer_clocks_ms(&self, handles: &RaftHandles) -> Option<Vec<Option<i64>>> {
         let asked_at = Instant::now();
         let description = self.describe(handles).await.filter(|_| asked_at.elapsed() < DESCRIBE_TIMEOUT)?;
-        let mut clocks_ms = description.clocks_ms;
-        if clocks_ms.is_empty() {
-            // The leader runs an older release, so only this node's own handshakes tell the other nodes' clocks.
-            clocks_ms = self.member_clocks_ms(handles);
-        }
+        let clocks_ms = description.clocks_ms;
         Some(clocks_ms.into_iter().filter(|(id, _)| *id != self.me.node_id).map(|(_, now_ms)| now_ms).collect())
     }
 

@@ -61,28 +61,20 @@ pub(super) enum AdmissionDecision {
 }
 
 impl NodeReport {
-    fn status(&self) -> Option<&NodeStatus> {
-        self.info.status.as_ref()
+    fn status(&self) -> &NodeStatus {
+        &self.info.status
     }
 
     fn last_log_id(&self) -> Option<LogId> {
-        self.status()?.last_log_id
+        self.status().last_log_id
     }
 
     pub(super) fn committed(&self) -> Option<LogId> {
-        self.status()?.committed
+        self.status().committed
     }
 
     fn health(&self) -> LogHealth {
-        self.status().map_or(LogHealth::Intact, |status| status.health)
-    }
-
-    fn is_active_controller(&self) -> bool {
-        match self.status() {
-            Some(status) => status.is_active_controller,
-            // A node that runs an older Ottla release sends no status, only the id of its leader.
-            None => self.info.leader.is_some_and(|leader| node_id(leader) == self.member.node_id),
-        }
+        self.status().health
     }
 
     /// Returns the members in this report that have `node_id`. There can be several, because a node rejoins with a new
@@ -92,7 +84,7 @@ impl NodeReport {
     }
 
     fn is_sole_voter(&self) -> bool {
-        let voters = self.status().into_iter().flat_map(|status| status.voters.iter().flatten());
+        let voters = self.status().voters.iter().flatten();
         voters.map(|id| node_id(*id)).collect::<BTreeSet<_>>() == BTreeSet::from([self.member.node_id])
     }
 }
@@ -105,7 +97,7 @@ pub(super) fn rollback_evidence(
     peers: &[NodeReport],
 ) -> Option<String> {
     peers.iter().find_map(|peer| {
-        let seen = peer.status().and_then(|status| status.peer_positions.get(&own.member.directory_id));
+        let seen = peer.status().peer_positions.get(&own.member.directory_id);
         let proof = if seen.is_some_and(|seen| *seen > durable) {
             "has seen a later state of this node's metadata log"
         } else if peer.generations(own.member.node_id).any(|(id, _)| generation(*id) > generation(own_id)) {
@@ -127,7 +119,7 @@ pub(super) fn is_join_confirmed(membership: &Membership, id: RaftId, committed: 
 
 pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     let AdmissionInputs { own, peers, .. } = *inputs;
-    if let Some(controller) = peers.iter().find(|peer| peer.is_active_controller()) {
+    if let Some(controller) = peers.iter().find(|peer| peer.status().is_active_controller) {
         return match controller.info.removal_of(own.member.node_id) {
             Some(Removal::Removed) if !inputs.may_rejoin => AdmissionDecision::Stop(format!(
                 "node {} was removed from the cluster. To add it again, start it with an empty data directory",
@@ -139,7 +131,7 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     }
     let all = || peers.iter().chain([own]);
     let longest = all().max_by_key(|report| report.last_log_id()).unwrap_or(own);
-    let voters = longest.status().map_or(&[][..], |status| &status.voters);
+    let voters = &longest.status().voters;
     let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
     // Normally, reports from all voters are enough. With a single voter, all members must have reported, because only
     // the observers can detect that the voter's directory was rolled back to an older state.
@@ -151,8 +143,7 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
             false => voters.iter().flatten().all(|id| report_of(*id).is_some()),
         };
     let is_known = longest.generations(own.member.node_id).next().is_some();
-    if !is_known && peers.iter().any(|peer| peer.status().is_some_and(|status| status.last_log_id > own.last_log_id()))
-    {
+    if !is_known && peers.iter().any(|peer| peer.last_log_id() > own.last_log_id()) {
         return AdmissionDecision::Wait(
             "this node may have been removed, and there is no active controller to ask".to_owned(),
         );
@@ -196,7 +187,8 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
 fn decide_with_controller(inputs: &AdmissionInputs<'_>, controller: &NodeReport) -> AdmissionDecision {
     let own = inputs.own;
     let (node_id, controller_id) = (own.member.node_id, controller.member.node_id);
-    if let (Some(committed), Some(status)) = (own.committed(), controller.status()) {
+    if let Some(committed) = own.committed() {
+        let status = controller.status();
         let is_too_short = status.last_log_id.is_none_or(|last| last.index < committed.index);
         if is_too_short || status.last_log_id.iter().chain(&status.committed).any(|id| log_ids_conflict(committed, *id))
         {
@@ -226,12 +218,11 @@ fn decide_with_controller(inputs: &AdmissionInputs<'_>, controller: &NodeReport)
 /// unless some node committed entries that this log lacks, or a voter's last log position is unknown.
 fn rebuild(inputs: &AdmissionInputs<'_>, longest: &NodeReport) -> Result<AdmissionDecision, String> {
     let all = || inputs.peers.iter().chain([inputs.own]);
-    let voters: BTreeSet<RaftId> =
-        longest.status().into_iter().flat_map(|status| status.voters.iter().flatten()).copied().collect();
+    let voters: BTreeSet<RaftId> = longest.status().voters.iter().flatten().copied().collect();
     let is_voter = |report: &&NodeReport| voters.iter().any(|id| node_id(*id) == report.member.node_id);
     let has_unknown_log_end = |report: &&NodeReport| {
         let is_member = longest.info.members.values().any(|member| member.directory_id == report.member.directory_id);
-        report.status().is_none() || report.health() == LogHealth::Lost || !(report.info.has_log || is_member)
+        report.health() == LogHealth::Lost || !(report.info.has_log || is_member)
     };
     if let Some(report) = all().filter(is_voter).find(has_unknown_log_end) {
         return Err(format!(
@@ -249,7 +240,7 @@ fn rebuild(inputs: &AdmissionInputs<'_>, longest: &NodeReport) -> Result<Admissi
     }
     let own_voter = longest.generations(inputs.own.member.node_id).filter(|(id, _)| voters.contains(id)).last();
     let (id, member) = own_voter.ok_or("this node is not a voter, and the voters have not elected a controller")?;
-    let term = all().filter_map(|report| Some(report.status()?.term)).max().unwrap_or(0) + 1;
+    let term = all().map(|report| report.status().term).max().unwrap_or(0) + 1;
     Ok(AdmissionDecision::Rebuild { id: *id, member: member.clone(), term, longest_log })
 }
 

@@ -60,7 +60,7 @@ impl Node {
             }
             round.check_not_rejected()?;
             let member_id = self.me.member_id().to_string();
-            let mut statuses = round.responses.iter().filter_map(|(_, info)| info.status.as_ref());
+            let mut statuses = round.responses.iter().map(|(_, info)| &info.status);
             if statuses.any(|status| {
                 status.peer_positions.get(&member_id).is_some_and(|position| *position > WalPosition::default())
             }) {

@@ -80,9 +80,8 @@ impl Node {
         for _ in 0..MISMATCHES_MAX {
             let round = self.poll_peers_within(COMPARISON_TIMEOUT).await;
             comparison = consistency_monitor::compare_images(self, handles, &round).await;
-            let has_comparable_peer = round.responses.iter().any(|(_, info)| info.status.is_some());
             if matches!(comparison, ImageComparison::Equal | ImageComparison::DiffersFromMajority)
-                || !has_comparable_peer
+                || round.responses.is_empty()
             {
                 break;
             }
@@ -148,7 +147,7 @@ impl Node {
         let is_confirmed =
             super::admission::is_join_confirmed(&metrics.membership_config, handles.id, metrics.last_applied);
         let lacks_this_node = |info: &NodeInfo| {
-            info.status.as_ref().is_some_and(|status| status.is_active_controller)
+            info.status.is_active_controller
                 && !info.members.contains_key(&handles.id)
                 && info.removal_of(self.me.node_id).is_none()
         };

@@ -48,9 +48,6 @@ async fn send_to_leader(node: &Node, handles: &RaftHandles, change: &QuorumChang
     if id == handles.id {
         return Ok(Some(handle(node, handles, change.clone()).await));
     }
-    if node.role_of(&leader).is_none() {
-        return Err(older_release(leader.node_id, MetadataVersion::V3));
-    }
     let call = node.connections.call(CallTarget::Member(leader), Request::ChangeQuorum(change.clone()), CHANGE_TIMEOUT);
     match call.await {
         Ok(response) => Ok(Some(response.reply)),
@@ -176,12 +173,10 @@ impl Leader<'_> {
         }
     }
 
-    /// Checks that all members but the `excluded` ones announced `version` in their last handshake.
+    /// Checks that all members but the `excluded` ones can apply `version`.
     fn check_last_releases(&self, version: MetadataVersion, excluded: &[RaftId]) -> Result<(), ApiError> {
         let mut others = self.members().filter(|(id, _)| **id != self.handles.id && !excluded.contains(id));
-        if let Some((_, older)) =
-            others.find(|(_, member)| self.node.connections.remembered_metadata_version(member) < version)
-        {
+        if let Some((_, older)) = others.find(|(_, member)| self.node.connections.metadata_version(member) < version) {
             return Err(older_release(older.node_id, version));
         }
         if version > MetadataVersion::LATEST {

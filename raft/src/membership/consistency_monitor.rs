@@ -126,7 +126,7 @@ pub(super) fn divergence_message() -> String {
 /// Compares this node's metadata image with the images of the voters that have applied exactly the same log entries.
 pub(super) async fn compare_images(node: &Node, handles: &RaftHandles, round: &PollRound) -> ImageComparison {
     let index = handles.published.image().applied_index();
-    let at_index = |info: &NodeInfo| info.status.as_ref().is_some_and(|status| status.applied_index == index);
+    let at_index = |info: &NodeInfo| info.status.applied_index == index;
     let peers: Vec<_> = round.responses.iter().filter(|(_, info)| index > 0 && at_index(info)).collect();
     if peers.is_empty() {
         return ImageComparison::Unknown;

@@ -59,7 +59,7 @@ pub async fn contact_cluster(
         }
     };
     node.connections.record_addresses(&info);
-    let voters: BTreeSet<_> = info.status.iter().flat_map(|status| status.voters.iter().flatten()).collect();
+    let voters: BTreeSet<_> = info.status.voters.iter().flatten().collect();
     let voters = info.members.iter().filter(|(id, _)| voters.contains(id));
     let mut addresses: BTreeSet<Address> =
         voters.filter_map(|(_, voter)| node.connections.advertised(&voter.directory_id)).collect();
@@ -108,10 +108,6 @@ async fn allocate_node_id(node: &Node, address: Address) -> Result<i32, ContactE
 
 async fn call(node: &Node, target: CallTarget, request: Request) -> Result<Reply, ContactError> {
     match node.connections.call(target, request, REQUEST_TIMEOUT).await {
-        Ok(response) if response.peer.role.is_none() => Err(ContactError::Refused(format!(
-            "node {} runs an older release, which does not support joining: upgrade the cluster first",
-            response.peer.node_id
-        ))),
         Ok(response) => Ok(response.reply),
         Err(CallError::HandshakeRejected(reason)) => {
             let own_name = format!("node {UNASSIGNED_NODE_ID}");

@@ -48,7 +48,7 @@ impl PollRound {
     /// The reports of the nodes that claim to be the active controller.
     pub(super) fn active_controllers(&self) -> impl Iterator<Item = &NodeInfo> {
         let reports = self.responses.iter().map(|(_, info)| info);
-        reports.filter(|info| info.status.as_ref().is_some_and(|status| status.is_active_controller))
+        reports.filter(|info| info.status.is_active_controller)
     }
 
     /// Whether a node that did not respond may be running nonetheless.

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::ServerState;
-use state::cluster::{Image, MetadataVersion, NodeState, Removal};
+use state::cluster::{Image, NodeState, Removal};
 use storage::Disk;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
@@ -197,11 +197,7 @@ impl Node {
             self.me.secret_rollout.save(&self.disk, &self.dir.join(METADATA_DIR)).await;
         }
         let membership = handles.membership();
-        // A saved position also says that its member has not been rolled back to metadata version 1.
-        let is_rolled_back = |member| self.connections.announced_metadata_version(member) == Some(MetadataVersion::V1);
-        let is_member = |member_id: &str| {
-            membership.nodes().any(|(_, member)| member.directory_id == member_id && !is_rolled_back(member))
-        };
+        let is_member = |member_id: &str| membership.nodes().any(|(_, member)| member.directory_id == member_id);
         // Saving keeps only the positions of members, so skip it on a learner that has no log yet and does not know the
         // members.
         if membership.log_id().is_some() {
@@ -281,7 +277,7 @@ impl Node {
             nodes,
             members,
             leader: handles.and_then(|handles| handles.raft.metrics().borrow().current_leader),
-            status: Some(status),
+            status,
             bootstraps_alone: self.bootstraps_alone.load(Ordering::SeqCst),
         })
     }
@@ -315,7 +311,7 @@ impl Node {
         active_for.is_some_and(|active_for| has_heard_from_all || active_for > self.lease_duration)
     }
 
-    /// The role that a member has announced. `None` if it runs an older release, or has never been in contact.
+    /// The role that a member has announced. `None` if it has never been in contact.
     pub(crate) fn role_of(&self, member: &Member) -> Option<NodeRole> {
         if member.node_id == self.me.node_id { Some(self.me.role) } else { self.connections.role(member) }
     }

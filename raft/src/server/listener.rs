@@ -230,7 +230,7 @@ async fn serve(
                 node.membership_due.notify_one();
             }
             let reply = dispatch::handle_request(node, request, &mut framed).await?;
-            node.connections.send(&mut framed, &peer, REPLY, &reply).await?;
+            node.connections.send(&mut framed, REPLY, &reply).await?;
         }
         Ok::<_, std::io::Error>(())
     };

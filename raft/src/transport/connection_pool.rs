@@ -20,9 +20,7 @@ use tokio::sync::oneshot;
 
 use super::dial::{has_moved, open, resolve, wait_for_address_change};
 use super::framed_stream::{FILE_CHUNK, FramedStream, REPLY, REQUEST, ReceivedFrame};
-use super::handshake::{
-    HandshakeAttempt, Hello, MemberIdentity, NodeIdentity, UNASSIGNED_NODE_ID, request_confirmation,
-};
+use super::handshake::{Hello, MemberIdentity, NodeIdentity, UNASSIGNED_NODE_ID, request_confirmation};
 use super::member_map::{MEMBERS_MAX, insert_bounded};
 use super::message::{CallError, Envelope, HandshakeRejected, NodeInfo, Reply, Request};
 use super::peer_clocks::PeerClocks;
@@ -257,7 +255,7 @@ impl ConnectionPool {
 
     /// The role that a member announced in its last handshake.
     pub(crate) fn role(&self, member: &Member) -> Option<NodeRole> {
-        lock(&self.handshakes).get(&member.directory_id)?.role
+        lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.role)
     }
 
     /// Records a peer's handshake and advertised address.
@@ -273,14 +271,10 @@ impl ConnectionPool {
     /// Learns member addresses from `info`, the report of a peer that this node polled. An address that this node
     /// already knows for a member is kept.
     pub(crate) fn record_addresses(&self, info: &NodeInfo) {
-        // A peer on an older release reports no `status`, so fall back to the addresses in its metadata log. That peer
-        // dials those addresses itself, so they are known to belong to its cluster.
-        let stored =
-            || info.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
         let mut advertised = lock(&self.advertised);
-        for (member_id, address) in info.status.as_ref().map_or_else(stored, |status| status.addresses.clone()) {
-            if !advertised.contains_key(&member_id) {
-                insert_bounded(&mut advertised, &member_id, address);
+        for (member_id, address) in &info.status.addresses {
+            if !advertised.contains_key(member_id) {
+                insert_bounded(&mut advertised, member_id, address.clone());
             }
         }
     }
@@ -304,22 +298,12 @@ impl ConnectionPool {
 
     /// Checks that `caller`, the handshake of an inbound connection, really came from the process that listens at
     /// `address`, by connecting back to that address.
-    pub(crate) async fn confirm_handshake(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
-        if caller.has_secret.is_some() {
-            let confirmed = async {
-                let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
-                request_confirmation(&mut self.open_framed(address, &resolved).await?, caller).await
-            };
-            return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
-        }
-        // A caller of an older release can only be identified by its instance id, which is not secret. That suffices
-        // only if the node at `address` is also an older release without the cluster secret, because such a node admits
-        // any host anyway.
-        let Ok(connection) = self.current_connection(address).await else { return false };
-        let peer = &connection.peer;
-        let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);
-        self.pool(address).put_back(connection);
-        is_same
+    pub(crate) async fn confirm_handshake(&self, address: &Address, caller: &Hello) -> bool {
+        let confirmed = async {
+            let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
+            request_confirmation(&mut self.open_framed(address, &resolved).await?, caller).await
+        };
+        confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false)
     }
 
     /// Logs a failure to connect that needs an operator: a rejected handshake, or a TLS error.
@@ -332,19 +316,10 @@ impl ConnectionPool {
         self.warnings.warn(WarningSubject::Outbound(address.clone()), &reason);
     }
 
-    /// Sends a request or a reply, with this node's log position if the peer's protocol supports it.
-    pub(crate) async fn send(
-        &self,
-        framed: &mut FramedStream,
-        peer: &Hello,
-        kind: u8,
-        message: &impl Serialize,
-    ) -> io::Result<()> {
-        let (position, now_ms) = (self.peer_positions.own_position(), Some(wall_ms()));
-        match peer.uses_envelopes() {
-            true => framed.send_json(kind, &Envelope { position, now_ms, message }).await,
-            false => framed.send_json(kind, message).await,
-        }
+    /// Sends a request or a reply, with this node's log position and time.
+    pub(crate) async fn send(&self, framed: &mut FramedStream, kind: u8, message: &impl Serialize) -> io::Result<()> {
+        let position = self.peer_positions.own_position();
+        framed.send_json(kind, &Envelope { position, now_ms: wall_ms(), message }).await
     }
 
     /// Decodes what [`ConnectionPool::send`] sent, and records the peer's log position.
@@ -359,9 +334,6 @@ impl ConnectionPool {
                 "the node has not authenticated with the cluster secret",
             ));
         }
-        if !peer.uses_envelopes() {
-            return message.json(kind);
-        }
         let Envelope { position, now_ms, message } = message.json(kind)?;
         self.peer_clocks.record(&peer.directory_id, now_ms);
         if let Some(position) = position {
@@ -370,22 +342,15 @@ impl ConnectionPool {
         Ok(message)
     }
 
-    /// The newest metadata version that a member announced in its last handshake.
-    pub(crate) fn metadata_version(&self, member: &Member) -> MetadataVersion {
-        self.announced_metadata_version(member).unwrap_or_default()
-    }
-
-    /// Like [`ConnectionPool::metadata_version`], but outlasts a restart: only releases with version 2 send their positions.
-    pub(crate) fn remembered_metadata_version(&self, member: &Member) -> MetadataVersion {
-        let has_position = || self.peer_positions.positions().contains_key(&member.directory_id);
-        self.announced_metadata_version(member)
-            .or_else(|| has_position().then_some(MetadataVersion::V2))
-            .unwrap_or_default()
-    }
-
     /// The metadata version in the member's last handshake, or `None` if it has not connected to this process.
     pub(crate) fn announced_metadata_version(&self, member: &Member) -> Option<MetadataVersion> {
         lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version)
+    }
+
+    /// The newest metadata version that a member can apply. One that has not connected to this process can only do so
+    /// with the previous release or a later one.
+    pub(crate) fn metadata_version(&self, member: &Member) -> MetadataVersion {
+        self.announced_metadata_version(member).unwrap_or(MetadataVersion::PREVIOUS_RELEASE)
     }
 
     /// Records the handshake and source IP of an inbound connection.
@@ -457,24 +422,13 @@ impl ConnectionPool {
                 *lock(&self.pool(address).resolved) =
                     resolved.iter().map(|resolved| resolved.ip().to_canonical()).collect();
                 tokio::select! {
-                    connected = self.connect_to(address, &resolved) => return connected,
+                    connected = self.handshake(address, &resolved) => return connected,
                     () = wait_for_address_change(&resolved, || resolve(address)) => {}
                 }
             }
         };
         let timed = tokio::time::timeout(self.request_timeout, connected).await;
         timed.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
-    }
-
-    async fn connect_to(&self, address: &Address, resolved: &[SocketAddr]) -> Result<Connection, CallError> {
-        match self.handshake(address, resolved, HandshakeAttempt::WithSecret).await {
-            Err(CallError::HandshakeRejected(HandshakeRejected::Unauthenticated(_)))
-                if !self.me.secret_rollout.pending().is_empty() =>
-            {
-                self.handshake(address, resolved, HandshakeAttempt::WithoutSecret).await
-            }
-            result => result,
-        }
     }
 
     async fn open_framed(&self, address: &Address, resolved: &[SocketAddr]) -> Result<FramedStream, CallError> {
@@ -484,15 +438,10 @@ impl ConnectionPool {
         FramedStream::new(stream).map_err(CallError::Unreachable)
     }
 
-    async fn handshake(
-        &self,
-        address: &Address,
-        resolved: &[SocketAddr],
-        attempt: HandshakeAttempt,
-    ) -> Result<Connection, CallError> {
+    async fn handshake(&self, address: &Address, resolved: &[SocketAddr]) -> Result<Connection, CallError> {
         let mut framed = self.open_framed(address, resolved).await?;
         let member_identity = self.me.member_identity();
-        let peer = self.me.handshake_outbound(&mut framed, attempt).await?;
+        let peer = self.me.handshake_outbound(&mut framed).await?;
         if self.me.secret.is_some() && !peer.has_proven_secret {
             let reason = format!(
                 "node {} at {address} has no cluster secret yet, and is accepted without it for up to 24 hours: restart it \
@@ -517,7 +466,7 @@ impl ConnectionPool {
     ) -> Result<CallResponse, CallError> {
         let reply = async {
             let framed = &mut connection.framed;
-            self.send(framed, &connection.peer, REQUEST, request).await?;
+            self.send(framed, REQUEST, request).await?;
             if let Some(path) = file {
                 self.send_file(framed, path).await?;
             }

@@ -27,7 +27,7 @@ use crate::meta_properties::{RecoveryId, random_uuid};
 use crate::mutex::lock;
 use crate::types::{Address, Member};
 
-/// The newest protocol version that this release supports. Two nodes use the lower of their versions.
+/// The version of the protocol between nodes.
 const PROTOCOL_VERSION: u16 = 2;
 /// The size limit of a handshake message. It is small because the sender is not authenticated yet.
 const HANDSHAKE_BYTES_MAX: usize = 4 * 1024;
@@ -57,56 +57,40 @@ pub(crate) struct Hello {
     /// Random for each connection.
     pub(crate) nonce: String,
     /// The node's wall clock, in milliseconds since 1970.
-    #[serde(default)]
-    pub(super) now_ms: Option<i64>,
+    pub(super) now_ms: i64,
     /// The newest metadata version that the node can apply.
-    #[serde(default)]
     pub(crate) metadata_version: MetadataVersion,
     /// A random ID of the sending process, which distinguishes two processes with the same node ID.
-    #[serde(default)]
-    instance: Option<String>,
-    /// Identifies the last `ottla cluster recover` that the node has been through. `None` while the node has no log,
-    /// and always in protocol 1.
-    #[serde(default)]
+    instance: String,
+    /// Identifies the last `ottla cluster recover` that the node has been through. `None` while the node has no log.
     recovery: Option<RecoveryId>,
     /// Whether the node belongs to a quorum with an active controller.
-    #[serde(default)]
     pub(super) has_controller: bool,
     /// Whether the node may still refuse to start because its recovery was a mistake.
-    #[serde(default)]
     pub(super) may_yield: bool,
-    /// Whether the node has `ottla.cluster.secret`. `None` from older releases, which do not support [`CONFIRM`]
-    /// either.
-    #[serde(default)]
-    pub(crate) has_secret: Option<bool>,
-    /// `None` from releases without metadata version 3.
-    #[serde(default)]
-    pub(crate) role: Option<NodeRole>,
+    /// Whether the node has `ottla.cluster.secret`.
+    has_secret: bool,
+    pub(crate) role: NodeRole,
     /// Whether the sender proved on this connection that it knows the cluster secret. The receiver sets this field; it
     /// is not transmitted.
     #[serde(skip)]
     pub(super) has_proven_secret: bool,
 }
 
-/// Whether the connecting node uses the cluster secret in a handshake. It cannot always know in advance whether the
-/// peer has the secret: while a rolling restart adds the secret, a peer that runs an older release does not report
-/// that.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum HandshakeAttempt {
-    WithSecret,
-    WithoutSecret,
+/// The fields that the [`Hello`] of any release can be read as, so that a node which is too old can be named.
+#[derive(Deserialize)]
+struct HelloOfAnyRelease {
+    node_id: i32,
+    address: Address,
+    #[serde(default)]
+    metadata_version: MetadataVersion,
 }
 
 impl Hello {
-    /// Whether requests and replies are wrapped in an `Envelope`.
-    pub(super) fn uses_envelopes(&self) -> bool {
-        self.protocol >= 2
-    }
-
     /// Returns the ID of the last `ottla cluster recover` that the sender has been through. `None` if the sender has no
     /// log yet, and so may join its cluster regardless of recoveries.
     pub(crate) fn recovery(&self) -> Option<RecoveryId> {
-        if self.protocol >= 2 { self.recovery.clone() } else { Some(RecoveryId::default()) }
+        self.recovery.clone()
     }
 
     /// Whether the sender says that it has a metadata log, and so belongs to a cluster already.
@@ -114,8 +98,7 @@ impl Hello {
         self.recovery.is_some()
     }
 
-    /// Whether both handshakes come from the same process. Protocol 1 has no instance id, so only the addresses are
-    /// compared.
+    /// Whether both handshakes come from the same process.
     pub(super) fn is_same_process(&self, other: &Hello) -> bool {
         (&self.instance, &self.address) == (&other.instance, &other.address)
     }
@@ -203,7 +186,7 @@ impl NodeIdentity {
     /// Whether the `other` handshake comes from this very process, which has connected to itself through another
     /// address.
     pub(crate) fn is_own_process(&self, other: &Hello) -> bool {
-        other.instance == Some(self.instance.to_string())
+        other.instance == self.instance.to_string()
     }
 
     /// Whether this process is in the middle of a handshake that it began with this nonce.
@@ -228,24 +211,21 @@ impl NodeIdentity {
 
     /// Whether this node accepts the peer without the cluster secret.
     pub(super) fn accepts_without_secret(&self, peer: &Hello) -> bool {
-        self.secret.is_none() || (peer.has_secret != Some(true) && self.secret_rollout.is_pending(peer.node_id))
+        self.secret.is_none() || (!peer.has_secret && self.secret_rollout.is_pending(peer.node_id))
     }
 
     /// Performs the caller's side of the handshake.
-    pub(super) async fn handshake_outbound(
-        &self,
-        framed: &mut FramedStream,
-        attempt: HandshakeAttempt,
-    ) -> Result<Hello, CallError> {
+    pub(super) async fn handshake_outbound(&self, framed: &mut FramedStream) -> Result<Hello, CallError> {
         let own_hello = self.hello().map_err(CallError::Unreachable)?;
         let guard = NonceGuard { identity: self, nonce: own_hello.nonce.clone().into_bytes() };
         lock(&self.outbound_nonces).insert(guard.nonce.clone());
         let own_hello = send_hello(framed, &own_hello).await?;
         let peer_hello = receive_or_rejection(framed).await?;
+        self.check_release(&peer_hello.json(HELLO).map_err(CallError::Unreachable)?)
+            .map_err(CallError::HandshakeRejected)?;
         let mut hello: Hello = peer_hello.json(HELLO).map_err(CallError::Unreachable)?;
         self.check_ids(&hello).map_err(CallError::HandshakeRejected)?;
-        let lacks_secret = hello.has_secret == Some(false) || attempt == HandshakeAttempt::WithoutSecret;
-        hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.accepts_without_secret(&hello));
+        hello.has_proven_secret = !self.accepts_without_secret(&hello);
         let keys = if hello.has_proven_secret { self.secrets().map(Some).collect() } else { vec![self.password()] };
         let transcript = |prover| proof_transcript(prover, &own_hello, peer_hello.payload());
         let proofs: Vec<u8> = keys.iter().flat_map(|key| proof(*key, &transcript(CALLER))).collect();
@@ -270,6 +250,9 @@ impl NodeIdentity {
         if first_message.kind() == CONFIRM {
             let is_own = self.has_outbound_nonce(first_message.payload());
             return framed.send_json(CONFIRM, &is_own).await.map(|()| None).map_err(CallError::Unreachable);
+        }
+        if let Err(reason) = self.check_release(&first_message.json(HELLO).map_err(CallError::Unreachable)?) {
+            return Err(reject(framed, reason).await);
         }
         let mut hello: Hello = first_message.json(HELLO).map_err(CallError::Unreachable)?;
         if let Err(reason) = self.check_ids(&hello) {
@@ -324,21 +307,21 @@ impl NodeIdentity {
             directory_id: member_id.to_string(),
             address: self.address.clone(),
             nonce: random_uuid().map_err(io::Error::other)?.to_string(),
-            now_ms: Some(wall_ms()),
+            now_ms: wall_ms(),
             metadata_version: MetadataVersion::LATEST,
-            instance: Some(self.instance.to_string()),
+            instance: self.instance.to_string(),
             recovery,
             has_controller: self.recovery_guard.has_controller(),
             may_yield: self.recovery_guard.may_yield(),
-            has_secret: Some(self.secret.is_some()),
-            role: Some(self.role),
+            has_secret: self.secret.is_some(),
+            role: self.role,
             has_proven_secret: false,
         })
     }
 
     /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
     pub(crate) fn clock_skew_warning(&self, other: &Hello) -> Option<String> {
-        let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
+        let ahead_ms = other.now_ms.saturating_sub(wall_ms());
         // The warning says only "seconds", "minutes" and so on, without a number. The thresholds lie away from common
         // skews such as exactly one hour, where jitter would change the text from one handshake to the next.
         let unit = match ahead_ms.unsigned_abs() {
@@ -353,6 +336,21 @@ impl NodeIdentity {
             "clock skew: the clock of node {ahead} is {unit} ahead of node {behind}, so timestamps and retention \
              may be affected; synchronize the clocks with chrony or systemd-timesyncd"
         ))
+    }
+
+    fn check_release(&self, other: &HelloOfAnyRelease) -> Result<(), HandshakeRejected> {
+        if other.metadata_version >= MetadataVersion::PREVIOUS_RELEASE {
+            return Ok(());
+        }
+        // Every release decodes this variant, logs its text and keeps running.
+        Err(HandshakeRejected::Unauthenticated(format!(
+            "node {} at {} runs a release that is too old to run beside node {}: first upgrade all nodes to a release \
+             with metadata version {}, or stop all nodes and start them all with the new release",
+            other.node_id,
+            other.address,
+            self.node_id,
+            MetadataVersion::PREVIOUS_RELEASE.0
+        )))
     }
 
     fn check_ids(&self, other: &Hello) -> Result<(), HandshakeRejected> {
@@ -476,7 +474,7 @@ mod tests {
         let (one, two) = (identity(1), identity(2));
         let hello_from = |node: &NodeIdentity, ahead_ms: i64| {
             let mut hello = node.hello().unwrap();
-            hello.now_ms = hello.now_ms.map(|now_ms| now_ms + ahead_ms);
+            hello.now_ms += ahead_ms;
             hello
         };
         for (ahead_ms, expected) in [
@@ -495,18 +493,41 @@ mod tests {
             assert_eq!(warnings[0].is_some(), expected.is_some(), "{ahead_ms}");
             assert!(expected.is_none_or(|expected| warnings[0].as_ref().unwrap().contains(expected)), "{warnings:?}");
         }
-        let mut older = hello_from(&two, 0);
-        older.now_ms = None;
-        assert_eq!(one.clock_skew_warning(&older), None, "an older release does not send its time");
+    }
+
+    /// Returns the caller's and the listener's end of a connection.
+    async fn connection() -> (FramedStream, FramedStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (server, _) = listener.accept().await.unwrap();
+        (FramedStream::new(Stream::Plain(caller)).unwrap(), FramedStream::new(Stream::Plain(server)).unwrap())
+    }
+
+    #[tokio::test]
+    async fn release_before_the_previous_one_is_rejected_with_a_remedy_in_both_directions() {
+        let me = identity(1);
+        let mut with_version_3 = serde_json::to_value(identity(2).hello().unwrap()).unwrap();
+        with_version_3["metadata_version"] = 3.into();
+        let without_version = serde_json::json!({"protocol": 1, "node_id": 2, "address": me.address});
+        for old_hello in [with_version_3, without_version] {
+            let (mut old, mut new) = connection().await;
+            old.send_json(HELLO, &old_hello).await.unwrap();
+            let inbound = me.handshake_inbound(&mut new, |_| async { Ok(()) }).await.unwrap_err();
+            let received_by_old = receive_or_rejection(&mut old).await.err().unwrap();
+
+            let (mut new, mut old) = connection().await;
+            old.send_json(HELLO, &old_hello).await.unwrap();
+            let outbound = me.handshake_outbound(&mut new).await.unwrap_err();
+            for reason in [inbound, received_by_old, outbound].map(|error| error.to_string()) {
+                assert!(reason.starts_with("node 2 at localhost:1 runs a release that is too old"), "{reason}");
+                assert!(reason.contains("first upgrade all nodes to a release with metadata version 4"), "{reason}");
+            }
+        }
     }
 
     #[tokio::test]
     async fn listener_ignores_a_rejection_reason_sent_by_the_caller() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (server, _) = listener.accept().await.unwrap();
-        let (mut caller, mut server) =
-            (FramedStream::new(Stream::Plain(caller)).unwrap(), FramedStream::new(Stream::Plain(server)).unwrap());
+        let (mut caller, mut server) = connection().await;
         let me = identity(1);
         let reason = HandshakeRejected::Unauthenticated("the disk of node 1 is full".to_owned());
         caller.send_json(HANDSHAKE_REJECTED, &reason).await.unwrap();

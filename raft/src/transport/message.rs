@@ -16,14 +16,13 @@ use crate::quorum_description::QuorumDescription;
 use crate::types::{Address, LogId, Member, RaftId, SnapshotMeta, TypeConfig, Vote};
 use crate::wal::WalPosition;
 
-/// Wraps every request and reply since version 2 of the protocol between nodes.
+/// Wraps every request and reply between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Envelope<T> {
     /// The durable end of the sender's metadata log. `None` until the sender has been admitted to the quorum.
     pub(crate) position: Option<WalPosition>,
-    /// The sender's wall clock, in milliseconds since 1970. Older releases send it only in the handshake.
-    #[serde(default)]
-    pub(crate) now_ms: Option<i64>,
+    /// The sender's wall clock, in milliseconds since 1970.
+    pub(crate) now_ms: i64,
     pub(crate) message: T,
 }
 
@@ -55,16 +54,15 @@ pub(crate) enum Request {
     CommitIndex,
     Propose(Command),
     Heartbeat(Heartbeat),
-    /// Renews the leader's lease; the reply is `Ack`. Added in version 2 of the protocol between nodes.
+    /// Renews the leader's lease; the reply is `Ack`.
     Keepalive(Vote),
     /// Requests the replication progress of all members from the leader.
     Describe,
-    /// Requests the hash of the node's metadata image at this log index. Not sent to nodes that speak protocol version
-    /// 1, which report no [`NodeStatus`].
+    /// Requests the hash of the node's metadata image at this log index.
     ImageHash {
         index: u64,
     },
-    /// Asks the leader for an operator's change. Not sent to nodes that announce no role in their handshake.
+    /// Asks the leader for an operator's change.
     ChangeQuorum(QuorumChange),
     /// The leader with this vote has stepped down, so the voters hold an election now; the reply is `Ack`. Requires
     /// metadata version 3.
@@ -113,11 +111,8 @@ pub(crate) struct NodeInfo {
     pub(crate) nodes: Vec<Address>,
     pub(crate) members: BTreeMap<RaftId, Member>,
     pub(crate) leader: Option<RaftId>,
-    /// `None` from nodes that speak protocol version 1.
-    #[serde(default)]
-    pub(crate) status: Option<NodeStatus>,
+    pub(crate) status: NodeStatus,
     /// Whether the node means to create a cluster alone. Meaningless once it has a log.
-    #[serde(default)]
     pub(crate) bootstraps_alone: bool,
 }
 
@@ -128,7 +123,7 @@ impl NodeInfo {
 
     /// Returns how the node `node_id` left the cluster, if this is the active controller's report and that node has left.
     pub(crate) fn removal_of(&self, node_id: i32) -> Option<Removal> {
-        self.status.as_ref().filter(|status| status.is_active_controller)?.removed.get(&node_id).copied()
+        self.status.removed.get(&node_id).copied().filter(|_| self.status.is_active_controller)
     }
 }
 
@@ -150,7 +145,6 @@ pub(crate) struct NodeStatus {
     /// The addresses that members have announced, by member id.
     pub(crate) addresses: BTreeMap<String, Address>,
     /// The nodes that have left both the cluster and the quorum, by node id.
-    #[serde(default)]
     pub(crate) removed: BTreeMap<i32, Removal>,
 }
 

@@ -48,22 +48,21 @@ impl PeerClocks {
     /// Reads this node's clock. Call it before [`PeerClocks::now_ms`], because its jumps outdate readings too.
     pub(crate) fn read_own_ms(&self) -> i64 {
         let now_ms = wall_ms();
-        self.record(OWN_ID, Some(now_ms));
+        self.record(OWN_ID, now_ms);
         now_ms
     }
 
     /// Records the time in a handshake. An outdated clock that returns is as new as one that appears. Only a handshake counts
     /// as a return, because two running clocks would otherwise outdate each other in turn.
-    pub(super) fn record_handshake(&self, member_id: &str, now_ms: Option<i64>) {
+    pub(super) fn record_handshake(&self, member_id: &str, now_ms: i64) {
         self.record_reading(member_id, now_ms, true);
     }
 
-    pub(super) fn record(&self, member_id: &str, now_ms: Option<i64>) {
+    pub(super) fn record(&self, member_id: &str, now_ms: i64) {
         self.record_reading(member_id, now_ms, false);
     }
 
-    fn record_reading(&self, member_id: &str, now_ms: Option<i64>, is_handshake: bool) {
-        let Some(reported_ms) = now_ms else { return };
+    fn record_reading(&self, member_id: &str, reported_ms: i64, is_handshake: bool) {
         let mut readings = lock(&self.readings);
         let is_similar = |reading: &Reading| reading.now_ms().abs_diff(reported_ms) <= SIMILAR_MAX_MS;
         let previous = readings.get(member_id).filter(|previous| !(is_handshake && previous.is_outdated));
@@ -95,12 +94,14 @@ mod tests {
         for earlier_ms in [None, Some(0)] {
             let clocks = PeerClocks::new();
             let days = || ["right", "silent", "changed"].map(|id| clocks.now_ms(id).map(|now_ms| now_ms / DAY_MS));
-            clocks.record("changed", earlier_ms);
-            clocks.record("right", Some(0));
-            clocks.record("silent", Some(DAY_MS));
-            clocks.record("changed", Some(DAY_MS));
+            if let Some(earlier_ms) = earlier_ms {
+                clocks.record("changed", earlier_ms);
+            }
+            clocks.record("right", 0);
+            clocks.record("silent", DAY_MS);
+            clocks.record("changed", DAY_MS);
             assert_eq!((days(), clocks.counts("silent")), ([Some(0), None, Some(1)], true));
-            clocks.record("silent", Some(DAY_MS));
+            clocks.record("silent", DAY_MS);
             assert_eq!(days(), [Some(0), Some(1), Some(1)]);
         }
     }
@@ -110,21 +111,21 @@ mod tests {
         let clocks = PeerClocks::new();
         let known = || ["first", "second"].map(|id| clocks.now_ms(id).is_some());
         for id in ["first", "second", "first", "first", "second"] {
-            clocks.record_handshake(id, Some(DAY_MS));
-            clocks.record(id, Some(DAY_MS));
+            clocks.record_handshake(id, DAY_MS);
+            clocks.record(id, DAY_MS);
             assert_eq!(known(), [id == "first", id == "second"]);
         }
-        clocks.record("first", Some(DAY_MS));
+        clocks.record("first", DAY_MS);
         assert_eq!(known(), [true, true], "both run");
     }
 
     #[test]
     fn only_a_jump_of_the_own_clock_outdates_a_reading() {
         let clocks = PeerClocks::new();
-        clocks.record("silent", Some(wall_ms()));
+        clocks.record("silent", wall_ms());
         clocks.read_own_ms();
         assert!(clocks.now_ms("silent").is_some());
-        clocks.record(OWN_ID, Some(0));
+        clocks.record(OWN_ID, 0);
         clocks.read_own_ms();
         assert_eq!(clocks.now_ms("silent"), None);
     }

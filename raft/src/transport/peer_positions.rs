@@ -2,8 +2,7 @@
 //!
 //! Every message between running nodes carries the sender's durable log position. A node that later starts with a
 //! lower position has been rolled back, and any peer that remembers the higher one can prove it. The positions are
-//! saved in `peer-positions`; an older or missing file only weakens the evidence. It also shows which members that are down can
-//! follow an urgent raise of the metadata version.
+//! saved in `peer-positions`; an older or missing file only weakens the evidence.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -25,14 +25,11 @@ fn report(node_id: i32, health: LogHealth, index: u64) -> NodeReport {
         ..NodeStatus::default()
     };
     let members = (1..=3).map(|id| (raft_id(id, 0), member(id))).collect();
-    NodeReport {
-        member: member(node_id),
-        info: NodeInfo { has_log: true, members, status: Some(status), ..NodeInfo::default() },
-    }
+    NodeReport { member: member(node_id), info: NodeInfo { has_log: true, members, status, ..NodeInfo::default() } }
 }
 
 fn with_status(mut report: NodeReport, change: impl FnOnce(&mut NodeStatus)) -> NodeReport {
-    change(report.info.status.as_mut().unwrap());
+    change(&mut report.info.status);
     report
 }
 

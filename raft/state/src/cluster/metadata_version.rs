@@ -31,6 +31,9 @@ impl MetadataVersion {
     pub const V4: MetadataVersion = MetadataVersion(4);
     /// The newest version that this release can apply.
     pub const LATEST: MetadataVersion = MetadataVersion::V4;
+    /// The newest version that the previous release can apply. A node that announces a lower one is too old to run beside
+    /// this release, although its stored data is still read.
+    pub const PREVIOUS_RELEASE: MetadataVersion = MetadataVersion::V4;
 
     pub(super) fn is_v1(&self) -> bool {
         *self == MetadataVersion::V1
