@@ -16,7 +16,7 @@ use crate::meta_properties::MetaProperties;
 use crate::state_machine::StateMachine;
 use crate::types::{LogId, Member, Vote};
 use crate::wal::{self, WalStore};
-use crate::{dir_listing, format_repair, format_version, release_marker, runtime, snapshot};
+use crate::{dir_listing, format_1, format_repair, format_version, runtime, snapshot};
 
 pub(crate) const LOCK_FILE: &str = ".lock";
 
@@ -245,12 +245,12 @@ impl Directory {
                 state
             }
         };
-        let can_roll_back = format == Some(format_version::V1);
-        if can_roll_back {
-            release_marker::discard_outdated_files(disk, &config.dir)?;
+        let is_format_1 = format == Some(format_version::V1);
+        if is_format_1 {
+            format_1::discard_outdated_files(disk, &config.dir)?;
         }
         format_version::raise(disk, &config.dir, format_version::V1)?;
-        remove_temp_files(disk, &dir, can_roll_back)?;
+        remove_temp_files(disk, &dir, is_format_1)?;
         // Sync the directory, because a killed process may have left directory entries that are visible but not yet
         // durable.
         disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))?;
@@ -281,7 +281,7 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<DirectoryLock, RaftErr
 /// Removes temporary files left by a crash.
 fn remove_temp_files(disk: &dyn Disk, dir: &Path, keeps_marker: bool) -> Result<(), RaftError> {
     for path in dir_listing::list(disk, dir, file_io::TEMP_SUFFIX)? {
-        if keeps_marker && path.ends_with(release_marker::FILE_NAME) {
+        if keeps_marker && path.ends_with(format_1::MARKER_FILE) {
             continue;
         }
         // The file may be gone: a quorum that this process just shut down may have renamed its last snapshot since the

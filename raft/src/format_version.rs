@@ -44,11 +44,10 @@ pub(crate) fn raise(disk: &dyn Disk, dir: &Path, version: u32) -> Result<(), Raf
     format_version::raise(disk, dir, version).map_err(RaftError::io("write", &dir.join(FILE_NAME)))
 }
 
-/// The format of a directory whose metadata has this version.
+/// The format of a running node's directory, whose metadata has this version.
 pub(crate) fn required_for(version: MetadataVersion) -> u32 {
     match version {
-        MetadataVersion(..=1) => V1,
-        MetadataVersion::V2 => V2,
+        MetadataVersion(..=2) => V2,
         MetadataVersion::V3 => format_version::V4,
         _ => format_version::V5,
     }

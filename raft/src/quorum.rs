@@ -411,7 +411,8 @@ impl Quorum {
         let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), state_machine)
             .await
             .map_err(|error| RaftError::NotStarted(error.to_string()))?;
-        // `ottla-format` may have been lost or repaired.
+        // `ottla-format` may have been lost or repaired. A directory also leaves format 1 only here, so a node that its peers
+        // have not admitted can still return to the release that they run.
         let format = format_version::required_for(published.image().metadata_version());
         let format = run_blocking(config, move |config| {
             format_version::raise(&*config.disk, &config.dir, format)?;

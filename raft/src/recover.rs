@@ -22,7 +22,7 @@ use crate::quarantine::set_aside;
 use crate::replayed_metadata::ReplayedMetadata;
 use crate::transport::peer_positions;
 use crate::types::{LogId, Member, Membership, Vote, is_dynamic, node_id};
-use crate::{format_version, release_marker, snapshot, wal};
+use crate::{format_1, format_version, snapshot, wal};
 
 /// What a recovery from one data directory keeps and may lose.
 #[derive(Clone, Debug)]
@@ -84,7 +84,7 @@ pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path, other_dirs: &[PathBuf]) -
 pub fn recover(disk: &dyn Disk, data_dir: &Path, other_dirs: &[PathBuf]) -> Result<RecoveryPlan, RaftError> {
     let metadata = SalvagedMetadata::read(disk, data_dir, other_dirs)?;
     if format_version::check(disk, data_dir)? == Some(format_version::V1) {
-        release_marker::discard_outdated_files(disk, data_dir)?;
+        format_1::discard_outdated_files(disk, data_dir)?;
     }
     crate::BrokerEpochMarker::of(disk, data_dir).remove()?;
     let plan = metadata.plan(metadata.in_each_dir(disk, salvage::apply)?);

@@ -5,13 +5,13 @@
 //! release and Apache Kafka ignore the file. The version is not kept in `meta.properties`, so that upgrades need not
 //! rewrite the file that identifies the directory.
 //!
-//! The format version follows the cluster's metadata version, so an earlier release can open the directory until the
+//! The format version follows the cluster's metadata version, so the previous release can open the directory until the
 //! upgrade is finalized.
 //!
 //! | Format | Contents |
 //! |---|---|
-//! | 1 | Metadata version 1 |
-//! | 2 | Metadata version 2 |
+//! | 1 | Metadata version 1. It becomes format 2 once the node runs, because its releases do not maintain all files. |
+//! | 2 | Metadata version 1 or 2 |
 //! | 3 | Format 2 with a write-ahead journal. It is no longer written, and becomes format 2 once the journal is replayed. |
 //! | 4 | Metadata version 3. The line `journal=true` is present while the directory has a journal. |
 //! | 5 | Metadata version 4, with the same line. Other directories than the metadata log's stay in format 4. |
@@ -32,9 +32,9 @@ use crate::mutex::lock;
 
 /// The name of the format version file in the data directory.
 pub const FILE_NAME: &str = "ottla-format";
-/// The format for metadata version 1.
+/// The oldest format.
 pub const V1: u32 = 1;
-/// The format for metadata version 2.
+/// The format for metadata versions 1 and 2.
 pub const V2: u32 = 2;
 const V2_WITH_JOURNAL: u32 = 3;
 /// The format for metadata version 3.

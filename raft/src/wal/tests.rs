@@ -295,7 +295,7 @@ async fn damage_to_entries_that_an_earlier_release_logged_is_not_treated_as_a_to
     // The earlier release appends entries without updating the checkpoint.
     fs::remove_file(dir.join(CHECKPOINT)).unwrap();
     fs::write(dir.join(CHECKPOINT), &checkpoints[0]).unwrap();
-    crate::release_marker::discard_outdated_files(&OsDisk, data_dir.path()).unwrap();
+    crate::format_1::discard_outdated_files(&OsDisk, data_dir.path()).unwrap();
     assert_rejected_unchanged(&dir, &flipped, "after a rollback");
 }
 

@@ -1,10 +1,9 @@
-//! Detects that an earlier release has used the data directory since this release last did.
+//! Prepares a data directory in format 1 for its first start. It is in format 2 from then on.
 //!
 //! Releases that read only format 1 do not maintain the segment manifests, the partition inventory, `wal.checkpoint`,
-//! `peer-positions` or `secret-rollout`. After a rollback and a second upgrade, those files are out of date: deleted
-//! segments would look like lost data, and damage to the metadata that was logged meanwhile would look like a torn
-//! write. Such a release leaves no record of having run, but it removes all temporary files from the metadata directory when it
-//! starts. The marker is therefore named like a temporary file.
+//! `peer-positions` or `secret-rollout`. A directory that was upgraded and then rolled back to such a release has outdated
+//! ones: deleted segments would look like lost data, and damage to the metadata that was logged meanwhile would look like
+//! a torn write.
 
 use std::path::Path;
 
@@ -16,13 +15,15 @@ use crate::transport::peer_positions;
 use crate::transport::secret_rollout::SecretRollout;
 use crate::wal::Checkpoint;
 
-pub(crate) const FILE_NAME: &str = "not-rolled-back.tmp";
+/// The releases that allowed that rollback left this file in the metadata directory, and those of format 1 remove it as a
+/// temporary file. So while it is present, the other files are up to date.
+pub(crate) const MARKER_FILE: &str = "not-rolled-back.tmp";
 
-/// Unless the marker is present, discards the files that an earlier release does not maintain, and creates the marker.
+/// Unless the marker is present, discards the files that may be outdated.
 /// Call this for a locked directory in format 1, before its format is raised or a partition is opened.
 pub(crate) fn discard_outdated_files(disk: &dyn Disk, data_dir: &Path) -> Result<(), RaftError> {
     let dir = data_dir.join(METADATA_DIR);
-    let path = dir.join(FILE_NAME);
+    let path = dir.join(MARKER_FILE);
     if file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?.is_some() {
         return Ok(());
     }
@@ -33,5 +34,5 @@ pub(crate) fn discard_outdated_files(disk: &dyn Disk, data_dir: &Path) -> Result
     if SecretRollout::read_file(disk, &dir)?.is_some() {
         SecretRollout::remove_file(disk, &dir)?;
     }
-    file_io::create_file(disk, &path).map(drop).map_err(RaftError::io("create", &path))
+    disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))
 }
