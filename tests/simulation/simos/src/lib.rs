@@ -7,9 +7,11 @@
 //! seed therefore gives the same run each time. A killed process is never scheduled again, so no destructor runs.
 //!
 //! Start at `control.rs`, which has the interface, and `kernel.rs`, which has the state and the scheduler.
+//! `campaign.rs` is the command line that runs many seeds.
 
 #![cfg(all(target_arch = "x86_64", target_os = "linux", target_env = "gnu"))]
 
+pub mod campaign;
 mod control;
 mod cpu;
 mod descriptors;

@@ -31,18 +31,14 @@ mod unclean_elections;
 mod upgrade;
 mod world;
 
-use std::process::ExitCode;
 use std::rc::Rc;
 
-use rustix::process::{Resource, Rlimit, setrlimit};
-use rustix::time::{ClockId, clock_gettime};
+use simos::Summary;
+use simos::campaign::{ABANDONED, PASSED, REACHED};
 use tokio::task::{JoinSet, LocalSet};
 
-use crate::campaign::{ABANDONED, Options, PASSED, REACHED};
 use world::{TEST_ADDRESS, World};
 
-/// Ends a run in which a thread loops without a system call.
-const PROCESSOR_LIMIT_S: u64 = 900;
 /// Several times what the busiest healthy run makes, with up to five nodes.
 const CALLS_PER_SECOND_MAX: u64 = 40_000;
 /// While they wait for their quorum, all nodes poll each other every 25 and 50 ms, which takes about three quarters of this.
@@ -50,14 +46,12 @@ const CALLS_PER_SECOND_AND_PEER_MAX: u64 = 2_000;
 /// A broker that limits its log this often in one window has a loop, because the clients are too slow to cause that.
 const LOG_FLOODS_MAX: usize = 20;
 
-pub(crate) fn run(options: &Options) -> ExitCode {
-    let seed = options.seeds.start;
-    let _ = setrlimit(Resource::Cpu, Rlimit { current: Some(PROCESSOR_LIMIT_S), maximum: Some(PROCESSOR_LIMIT_S) });
+pub(crate) fn run(seed: u64, log_level: Option<&str>) -> (&'static str, Summary) {
     let samples = upgrade::Sample::read_all().expect("cannot read the samples of earlier releases");
     let mut outcome = PASSED;
-    let summary = simos::run(seed, TEST_ADDRESS, options.log_level.is_some(), |machine| {
+    let summary = simos::run(seed, TEST_ADDRESS, log_level.is_some(), |machine| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("no runtime");
-        let world = Rc::new(World::new(seed, machine, samples, options.log_level.as_deref().unwrap_or("info")));
+        let world = Rc::new(World::new(seed, machine, samples, log_level.unwrap_or("info")));
         LocalSet::new().block_on(&runtime, async {
             tokio::select! {
                 biased;
@@ -66,13 +60,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
             }
         });
     });
-    let used = clock_gettime(ClockId::ProcessCPUTime);
-    let (simulated_s, processor_s) = (summary.elapsed.as_secs(), used.tv_sec as f64 + used.tv_nsec as f64 / 1e9);
-    let (calls, fingerprint) = (summary.call_count, summary.fingerprint);
-    println!(
-        "{outcome} {simulated_s} s simulated in {processor_s:.2} s; {calls} system calls, fingerprint {fingerprint:016x}"
-    );
-    ExitCode::SUCCESS
+    (outcome, summary)
 }
 
 async fn scenario(world: &Rc<World>) {
