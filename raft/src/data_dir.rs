@@ -9,6 +9,7 @@ use protocol::Uuid;
 use state::cluster::Image;
 use storage::{Disk, LogDir, file_io};
 
+use crate::blocking::blocking;
 use crate::config::{METADATA_DIR, QuorumConfig};
 use crate::data_dir_state::NodeState;
 use crate::error::RaftError;
@@ -16,7 +17,7 @@ use crate::meta_properties::MetaProperties;
 use crate::state_machine::StateMachine;
 use crate::types::{LogId, Member, Vote};
 use crate::wal::{self, WalStore};
-use crate::{dir_listing, format_1, format_repair, format_version, runtime, snapshot};
+use crate::{dir_listing, format_1, format_repair, format_version, snapshot};
 
 pub(crate) const LOCK_FILE: &str = ".lock";
 
@@ -88,7 +89,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce(&QuorumConfig) -> Result<T, RaftError> + Send + 'static,
 ) -> Result<T, RaftError> {
     let config = Arc::clone(config);
-    runtime::blocking(move || work(&config)).await.map_err(RaftError::not_started)?
+    blocking(move || work(&config)).await.map_err(RaftError::not_started)?
 }
 
 /// Durably formats the data directory for this node, so that the first start uses these ids. A directory that is

@@ -16,6 +16,7 @@
 #![expect(clippy::result_large_err, reason = "openraft's traits prescribe the error types")]
 
 mod address_claims;
+mod blocking;
 mod broker_epoch_marker;
 mod clock;
 mod config;
@@ -48,7 +49,6 @@ mod quorum_change;
 mod quorum_description;
 mod recover;
 mod replayed_metadata;
-mod runtime;
 mod scrubber;
 mod server;
 mod snapshot;
@@ -78,8 +78,6 @@ pub use quorum::Quorum;
 pub use quorum_change::{QuorumChange, VoterKey};
 pub use quorum_description::{MemberDescription, QuorumDescription};
 pub use recover::{RecoveredPartition, RecoveryPlan, plan_recovery, recover};
-#[cfg(simulation)]
-pub use runtime::simulated;
 pub use server::wait_for_joiner;
 pub use state::cluster::RecoveryOutcome;
 pub use status::{QuorumMember, QuorumStatus};

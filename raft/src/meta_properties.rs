@@ -289,7 +289,7 @@ fn check_cluster_id(id: &str) -> Result<&str, RaftError> {
 pub(crate) fn random_uuid() -> Result<Uuid, RaftError> {
     loop {
         let mut bytes = [0; 16];
-        crate::runtime::fill_random(&mut bytes)
+        getrandom::fill(&mut bytes)
             .map_err(|error| RaftError::Config(format!("failed to generate random bytes: {error}")))?;
         if let Some(id) = Uuid::from_random(bytes) {
             return Ok(id);

@@ -11,9 +11,9 @@ use state::cluster::Image;
 use storage::Disk;
 use tokio::sync::watch;
 
+use crate::blocking::blocking;
 use crate::clock::wall_ms;
 use crate::error::RaftError;
-use crate::runtime;
 use crate::snapshot;
 use crate::types::{
     CommandResults, Entry, LogId, Member, Membership, RaftId, RaftStorageError, SnapshotFile, SnapshotMeta, TypeConfig,
@@ -181,7 +181,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         snapshot: Box<SnapshotFile>,
     ) -> Result<(), RaftStorageError> {
         let (disk, dir, meta) = (Arc::clone(&self.disk), Arc::clone(&self.dir), meta.clone());
-        let installed = runtime::blocking(move || {
+        let installed = blocking(move || {
             let loaded = snapshot::read(&*disk, &snapshot.path)?;
             let path = snapshot::write(&*disk, &dir, &meta, &loaded.image)
                 .map_err(RaftError::io("write a snapshot to", &dir))?;
@@ -204,9 +204,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         // was verified. Later calls are for sending the snapshot to a follower.
         if !std::mem::take(&mut self.is_snapshot_verified) {
             let (disk, checked) = (Arc::clone(&self.disk), path.clone());
-            if let Err(error) =
-                runtime::blocking(move || snapshot::read(&*disk, &checked)).await.map_err(snapshot_failed)?
-            {
+            if let Err(error) = blocking(move || snapshot::read(&*disk, &checked)).await.map_err(snapshot_failed)? {
                 tracing::warn!(%error, "the metadata snapshot is unreadable; writing a new one");
                 return self.get_snapshot_builder().await.build_snapshot().await.map(Some);
             }
@@ -228,8 +226,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, RaftStorageError> {
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
         let (image, meta) = (self.image.clone(), self.meta.clone());
-        let written =
-            runtime::blocking(move || snapshot::write(&*disk, &dir, &meta, &image)).await.map_err(snapshot_failed)?;
+        let written = blocking(move || snapshot::write(&*disk, &dir, &meta, &image)).await.map_err(snapshot_failed)?;
         let path = written.map_err(|error| {
             let signature = Some(self.meta.signature());
             RaftStorageError::from(StorageIOError::write_snapshot(signature, AnyError::new(&error)))

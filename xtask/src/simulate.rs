@@ -5,23 +5,8 @@ use std::process::Command;
 
 use crate::{paths, process};
 
-/// The compiler flags for the quorum's simulation. `simulation` selects the simulated runtime. `tokio_unstable` lets the turmoil
-/// simulator seed tokio's scheduler, so that a seed replays exactly.
-const RUSTFLAGS: &str = "--cfg simulation --cfg tokio_unstable";
-/// Optimizing these packages takes minutes, and the simulation spends almost no time in them.
-const UNOPTIMIZED_PACKAGES: [&str; 11] = [
-    "chrono",
-    "clap_builder",
-    "hyper",
-    "libdeflate-sys",
-    "protocol",
-    "rustix",
-    "rustls",
-    "rustls-webpki",
-    "state",
-    "storage",
-    "zstd-sys",
-];
+/// The seeds of the quorum's simulation that every test run simulates.
+const QUORUM_SEEDS: &str = "21";
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut cargo = match args {
@@ -45,19 +30,14 @@ fn cluster_command(build: [&str; 2], args: &[String]) -> Command {
 }
 
 fn quorum_command(args: &[String]) -> Result<Command, String> {
-    let variable = match args {
-        [] => None,
-        [flag, seed] if flag == "--seed" && seed.parse::<u64>().is_ok() => Some(("OTTLA_SEED", seed)),
-        [seeds] if seeds.parse::<u64>().is_ok() => Some(("OTTLA_SEEDS", seeds)),
-        _ => return Err("usage: cargo xtask simulate quorum [SEEDS | --seed SEED]".into()),
+    let campaign = |seeds: &str| vec!["--seeds".to_owned(), format!("0..{seeds}"), "--replay".to_owned()];
+    let args = match args {
+        [] => campaign(QUORUM_SEEDS),
+        [seeds] if seeds.parse::<u64>().is_ok() => campaign(seeds),
+        [flag, ..] if flag == "--seed" => args.to_vec(),
+        _ => return Err("usage: cargo xtask simulate quorum [SEEDS | --seed SEED [--log LEVEL]]".into()),
     };
     let mut cargo = process::cargo();
-    cargo.envs(variable);
-    for package in UNOPTIMIZED_PACKAGES {
-        cargo.args(["--config", &format!("profile.dev.package.{package}.opt-level=0")]);
-    }
-    cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--", "--nocapture"]);
-    // Use a separate target directory, because different `RUSTFLAGS` would invalidate the usual one.
-    cargo.env("RUSTFLAGS", RUSTFLAGS).env("CARGO_TARGET_DIR", paths::target().join("simulation"));
+    cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--"]).args(args);
     Ok(cargo)
 }

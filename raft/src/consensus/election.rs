@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::handles::RaftHandles;
 use crate::node::Node;
-use crate::runtime::jitter;
 use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{Reply, Request};
 use crate::types::{Member, Membership, RaftId, Vote, is_quorum};
@@ -165,4 +164,12 @@ async fn collect_votes(
 /// Whether a voter rejected the request only because it has seen a later term.
 fn is_term_outdated(request: &VoteRequest<RaftId>, response: &VoteResponse<RaftId>) -> bool {
     response.vote > request.vote && response.last_log_id <= request.last_log_id
+}
+
+/// A random duration of at most `max`.
+fn jitter(max: Duration) -> Duration {
+    let mut bytes = [0; 2];
+    // Ignore an error: the node could not have started without random numbers, and a zero delay is still correct.
+    let _ = getrandom::fill(&mut bytes);
+    max.mul_f64(f64::from(u16::from_le_bytes(bytes)) / f64::from(u16::MAX))
 }

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use openraft::raft::AppendEntriesResponse;
 
+use crate::blocking::blocking;
 use crate::config::METADATA_DIR;
 use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::handles::RaftHandles;
 use crate::network::{PeerReply, PeerRequest, serve};
 use crate::node::Node;
-use crate::runtime::blocking;
 use crate::snapshot;
 use crate::transport::framed_stream::{FILE_CHUNK, FramedStream};
 use crate::transport::message::Reply;

@@ -17,6 +17,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::peer_poll::{PollRound, WaitReporter};
+use crate::blocking::blocking;
 use crate::data_dir;
 use crate::error::RaftError;
 use crate::initial_quorum::InitialQuorum;
@@ -270,7 +271,7 @@ impl Node {
             recovery: self.me.recovery().unwrap_or_default(),
             ..MetaProperties::new(own_cluster_id.clone(), node_id, directory_id)
         };
-        let written = crate::runtime::blocking(move || data_dir::write_identity(&*disk, &dir, &properties)).await;
+        let written = blocking(move || data_dir::write_identity(&*disk, &dir, &properties)).await;
         written.map_err(|error| RaftError::NotStarted(error.to_string()))?
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Mutex;
 use state::cluster::Image;
 use tokio::time::Instant;
 
+use crate::blocking::blocking;
 use crate::handles::RaftHandles;
 use crate::mutex::lock;
-use crate::runtime::blocking;
 
 /// After hashing the image, the node waits this many times as long as the hashing took before it hashes again. That
 /// bounds the CPU use.

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
@@ -15,7 +16,6 @@ use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::failure_detector;
 use crate::kafka_clients::KafkaHandler;
 use crate::node::Node;
-use crate::runtime::{TcpListener, TcpStream};
 use crate::transport::framed_stream::{FramedStream, REPLY, REQUEST};
 use crate::transport::handshake::{Hello, MemberIdentity};
 use crate::transport::message::{CallError, Request};

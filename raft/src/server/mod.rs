@@ -9,6 +9,7 @@ mod listener;
 
 use std::sync::Arc;
 
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use crate::config::{MultiNodeConfig, QuorumConfig};
@@ -20,7 +21,6 @@ use crate::handles::RaftHandles;
 use crate::membership::{consistency_monitor, voters};
 use crate::meta_properties::MetaProperties;
 use crate::node::Node;
-use crate::runtime;
 use crate::transport::secret_rollout::NodeIds;
 
 /// Creates the node and starts its controller listener, which serves peers until `stop` changes or is dropped.
@@ -30,8 +30,13 @@ pub(crate) async fn listen(
     identity: Option<&MetaProperties>,
     stop: &watch::Receiver<bool>,
 ) -> Result<Arc<Node>, RaftError> {
-    let sockets = runtime::listeners(&mut multi_node)
-        .await
+    let register =
+        |socket: std::net::TcpListener| socket.set_nonblocking(true).and_then(|()| TcpListener::from_std(socket));
+    let sockets = multi_node
+        .sockets
+        .drain(..)
+        .map(register)
+        .collect::<Result<Vec<_>, _>>()
         .map_err(|error| RaftError::NotStarted(format!("cannot listen for other nodes: {error}")))?;
     let node = Arc::new(Node::new(config, multi_node, identity)?);
     listener::listen(&node, sockets, config.kafka_handler.clone(), stop);

@@ -29,11 +29,11 @@ use super::peer_warnings::{PeerWarnings, WarningSubject};
 use super::pending_handshakes::Origin;
 use super::stream::Stream;
 use super::voter_list::VoterList;
+use crate::blocking::blocking;
 use crate::clock::wall_ms;
 use crate::config::{MemberAddress, NodeRole, QuorumConfig};
 use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::mutex::lock;
-use crate::runtime::blocking;
 use crate::types::{Address, Member};
 
 /// The timeout for checking whether a node is still running when another process connects with its identity.

@@ -5,7 +5,8 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::runtime::{self, TcpStream};
+use tokio::net::{TcpStream, lookup_host};
+
 use crate::types::Address;
 
 /// How often the host name is resolved again during a connection attempt. A recreated container gets a new IP address,
@@ -13,7 +14,7 @@ use crate::types::Address;
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) async fn resolve(address: &Address) -> io::Result<Vec<SocketAddr>> {
-    runtime::resolve(&address.host, address.port).await
+    Ok(lookup_host((address.host.as_str(), address.port)).await?.collect())
 }
 
 /// Whether a name has lost all the addresses that it had `before`. An empty result provides no better address.

@@ -1,11 +1,14 @@
 //! Message framing between nodes, in the same record format as files (`disk_frame.rs`).
 
 use std::io::{Error, ErrorKind, Result};
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -13,7 +16,6 @@ use tokio::time::timeout;
 use super::stream::Stream;
 use crate::disk_frame::{self, HEADER_BYTES};
 use crate::kafka_clients::KafkaConnection;
-use crate::runtime;
 
 /// A handshake message that identifies the sender.
 pub(super) const HELLO: u8 = 32;
@@ -34,6 +36,11 @@ const READ_BUFFER_BYTES: usize = 8 * 1024;
 const UNBUDGETED_BYTES_MAX: u32 = 4 * 1024;
 /// The time limit for receiving a frame that counts against the memory budget.
 const BUDGETED_TIMEOUT: Duration = Duration::from_secs(30);
+/// The idle time before TCP keepalive probes start. These probes and `TCP_USER_TIMEOUT` detect a peer that disappears
+/// without closing its connections.
+const KEEPALIVE: Duration = Duration::from_secs(3);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A framed connection to another node.
 pub(crate) struct FramedStream {
@@ -47,7 +54,11 @@ pub(crate) struct ReceivedFrame {
 
 impl FramedStream {
     pub(crate) fn new(mut stream: Stream) -> Result<FramedStream> {
-        runtime::configure(stream.tcp())?;
+        let tcp = stream.tcp();
+        tcp.set_nodelay(true)?;
+        SockRef::from(&*tcp)
+            .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL))?;
+        platform::limit_unacknowledged_time(tcp.as_fd(), TCP_USER_TIMEOUT)?;
         Ok(FramedStream { stream: BufReader::with_capacity(READ_BUFFER_BYTES, stream) })
     }
 
@@ -130,7 +141,10 @@ impl FramedStream {
 
     /// Whether the connection can be reused: it is open and has no unread data.
     pub(super) fn is_idle(&mut self) -> bool {
-        self.stream.buffer().is_empty() && runtime::is_idle(self.stream.get_mut().tcp())
+        self.stream.buffer().is_empty()
+            && SockRef::from(&*self.stream.get_mut().tcp())
+                .peek(&mut [MaybeUninit::uninit()])
+                .is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 }
 

@@ -11,10 +11,11 @@ use std::sync::{Arc, Mutex, OnceLock};
 use storage::{Disk, file_io};
 
 use super::member_map::insert_bounded;
+use crate::blocking::blocking;
+use crate::disk_frame;
 use crate::error::RaftError;
 use crate::mutex::lock;
 use crate::wal::{WalPosition, WalStore};
-use crate::{disk_frame, runtime};
 
 pub(crate) const FILE_NAME: &str = "peer-positions";
 const KIND: u8 = 26;
@@ -57,7 +58,7 @@ impl PeerPositions {
             return;
         }
         let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), disk_frame::encode_json(KIND, &positions));
-        match runtime::blocking(move || file_io::write_file(&*disk, &path, &content?)).await.flatten() {
+        match blocking(move || file_io::write_file(&*disk, &path, &content?)).await.flatten() {
             Ok(()) => *saved = positions,
             Err(error) => tracing::debug!(%error, "failed to save the peers' log positions; retrying"),
         }

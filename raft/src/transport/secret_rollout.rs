@@ -14,8 +14,9 @@ use storage::{Disk, file_io};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::blocking::blocking;
+use crate::disk_frame;
 use crate::error::RaftError;
-use crate::{disk_frame, runtime};
 
 const FILE_NAME: &str = "secret-rollout";
 const KIND: u8 = 27;
@@ -90,7 +91,7 @@ impl SecretRollout {
             return;
         }
         let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), disk_frame::encode_json(KIND, &pending));
-        if let Err(error) = runtime::blocking(move || file_io::write_file(&*disk, &path, &content?)).await.flatten() {
+        if let Err(error) = blocking(move || file_io::write_file(&*disk, &path, &content?)).await.flatten() {
             return tracing::debug!(%error, "failed to save the members that lack the cluster secret; retrying");
         }
         if pending.is_empty() {

@@ -7,14 +7,15 @@ use std::task::{Context, Poll};
 
 use cpu_limiter::run_with_permits;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::server::Acceptor;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::pending_handshakes::Origin;
+use crate::blocking::blocking;
 use crate::config::MemberTls;
-use crate::runtime::{TcpStream, blocking};
 use crate::types::Address;
 
 /// Each of these two semaphores lets one step of an inbound TLS handshake run at a time. Any host can start a

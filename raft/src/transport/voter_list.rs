@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
+use super::dial;
 use super::member_map::MEMBERS_MAX;
 use crate::config::MemberAddress;
 use crate::mutex::lock;
-use crate::runtime;
 use crate::types::Address;
 
 pub(crate) struct VoterList {
@@ -43,8 +43,8 @@ impl VoterList {
 
     /// Looks up the shared name again, if there is one.
     pub(crate) async fn refresh(&self) {
-        let Some(Address { host, port }) = self.shared_name() else { return };
-        let Ok(mut resolved) = runtime::resolve(host, *port).await else { return };
+        let Some(name @ Address { port, .. }) = self.shared_name() else { return };
+        let Ok(mut resolved) = dial::resolve(name).await else { return };
         // A node with an address in both families must count once.
         if resolved.iter().any(SocketAddr::is_ipv4) {
             resolved.retain(SocketAddr::is_ipv4);

@@ -17,10 +17,11 @@ use super::checkpoint::Checkpoint;
 use super::memory_state::{EntryPosition, EntrySource, FILE_BYTES_MAX, WalState, WritePlan};
 use super::writer::{self, Completion, FlushState, Job, WalFiles, Writer, WriterThread};
 use super::{UnreadableEntries, record, recovery, verify};
+use crate::blocking::blocking;
+use crate::disk_frame;
 use crate::error::RaftError;
 use crate::mutex::lock;
 use crate::types::{Entry, LogId, RaftStorageError, TypeConfig, Vote, read_failed, write_failed};
-use crate::{disk_frame, runtime};
 
 /// The maximum encoded size of the entries that `limited_get_log_entries` returns, unless a single entry is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -113,7 +114,7 @@ impl WalStore {
     pub(crate) async fn verify(&self) -> Result<(), RaftError> {
         let (durable, numbers) = (self.writer.state().durable, self.state().file_numbers());
         let (disk, dir, first) = (Arc::clone(&self.disk), Arc::clone(&self.dir), numbers.first().copied());
-        let verified = runtime::blocking(move || verify::verify(&*disk, &dir, &numbers, durable)).await;
+        let verified = blocking(move || verify::verify(&*disk, &dir, &numbers, durable)).await;
         // A purge may have deleted files meanwhile.
         if self.state().file_numbers().first().copied() != first {
             return Ok(());
@@ -171,7 +172,7 @@ impl WalStore {
             return load(&*self.disk, &self.dir, found).map_err(read_failed);
         }
         let (disk, dir) = (Arc::clone(&self.disk), Arc::clone(&self.dir));
-        runtime::blocking(move || load(&*disk, &dir, found)).await.map_err(read_failed)?.map_err(read_failed)
+        blocking(move || load(&*disk, &dir, found)).await.map_err(read_failed)?.map_err(read_failed)
     }
 }
 

@@ -148,18 +148,6 @@ pub(crate) struct WriterThread {
 }
 
 impl WriterThread {
-    #[cfg(simulation)]
-    pub(super) fn spawn(mut self) -> io::Result<()> {
-        tokio::spawn(async move {
-            while let Some(first) = self.queue.recv().await {
-                let jobs = crate::runtime::blocking(|| self.write_tasks(first)).await.unwrap_or_default();
-                self.finish_group(jobs);
-            }
-        });
-        Ok(())
-    }
-
-    #[cfg(not(simulation))]
     pub(super) fn spawn(mut self) -> io::Result<()> {
         let thread = std::thread::Builder::new().name("metadata-log".to_owned());
         thread.spawn(move || {
@@ -182,14 +170,8 @@ impl WriterThread {
         }
     }
 
-    #[cfg(any(test, not(simulation)))]
+    /// Writes and flushes everything that is queued, and acknowledges the jobs.
     fn write_group(&mut self, first: Task) {
-        let jobs = self.write_tasks(first);
-        self.finish_group(jobs);
-    }
-
-    /// Writes and flushes everything that is queued, and returns the jobs to acknowledge.
-    fn write_tasks(&mut self, first: Task) -> Vec<Job> {
         lock(&self.state).flushing_since = Some(Instant::now());
         let mut jobs = Vec::new();
         for task in std::iter::successors(Some(first), |_| self.queue.try_recv().ok()) {
@@ -208,7 +190,7 @@ impl WriterThread {
             );
             self.failure = Some((error.kind(), error.to_string()));
         }
-        jobs
+        self.finish_group(jobs);
     }
 
     fn write_with_checkpoint(&mut self, jobs: &[Job]) -> io::Result<()> {

@@ -2,14 +2,14 @@
 
 use raft::{QuorumChange, VoterKey};
 
-use crate::disk::Volume;
-use crate::node::Process;
-use crate::world::World;
+use super::disk::Volume;
+use super::node::{Process, View};
+use super::world::World;
 
 const CHANGE_TIMEOUT_MS: u64 = 120_000;
 
 /// Makes one random change, and waits until the cluster has the expected voters and observers again.
-pub(crate) fn change(world: &mut World) {
+pub(super) fn change(world: &mut World) {
     let absent = world.absent_machines();
     match world.random.u8(..5) {
         0..=1 if !absent.is_empty() => join(world, &absent),
@@ -49,15 +49,12 @@ fn remove(world: &mut World) {
     lost.into_iter().for_each(|node| world.kill(node));
     let node_ids: Vec<i32> = departing.iter().map(|node| *node as i32).collect();
     let has_started = |world: &World| {
-        world
-            .quorum(operator)
-            .is_some_and(|quorum| node_ids.iter().all(|id| quorum.image().node_state(*id).removal.is_some()))
+        world.view(operator).is_some_and(|view| node_ids.iter().all(|id| view.image.node_state(*id).removal.is_some()))
     };
     let change = QuorumChange::RemoveNodes { node_ids: node_ids.clone(), may_lower_factor: false };
     request(world, operator, &change, lost, has_started);
     let has_left = |world: &mut World| {
-        world.quorum(operator).is_some_and(|quorum| {
-            let status = quorum.status();
+        world.view(operator).is_some_and(|View { status, .. }| {
             status.voters.iter().chain(&status.observers).all(|member| !node_ids.contains(&member.node_id))
         })
     };
@@ -87,9 +84,9 @@ fn check_stays_out(world: &mut World, node: usize) {
 fn demote_and_promote(world: &mut World) {
     let node = if world.random.bool() { world.controller() } else { *world.random.choice(&world.voters).unwrap() };
     world.trace_event(&format!("--- demote and promote {node}"));
-    let key = VoterKey { node_id: node as i32, directory_id: world.quorum(node).unwrap().directory_id().0 };
+    let key = VoterKey { node_id: node as i32, directory_id: world.view(node).unwrap().directory_id.0 };
     let is_voter =
-        |world: &World| Some(world.quorum(node)?.status().voters.iter().any(|voter| voter.node_id == key.node_id));
+        |world: &World| Some(world.view(node)?.status.voters.iter().any(|voter| voter.node_id == key.node_id));
     request(world, node, &QuorumChange::RemoveVoter(key), None, |world| is_voter(world) == Some(false));
     world.expect_progress(CHANGE_TIMEOUT_MS);
     request(world, node, &QuorumChange::AddVoter(key), None, |world| is_voter(world) == Some(true));

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use state::cluster::Image;
 
-use crate::disk::{Backup, DATA_DIR, Volume};
-use crate::node::config_keys;
-use crate::world::{SPARE, World};
+use super::disk::{Backup, DATA_DIR, Volume};
+use super::node::config_keys;
+use super::world::{SPARE, World};
 
 type Fault = fn(&mut World);
 
@@ -26,11 +26,11 @@ const FAULTS: [(&str, Fault); 13] = [
     ("recover from one node", recover_from_one),
 ];
 
-pub(crate) fn inject(world: &mut World) {
+pub(super) fn inject(world: &mut World) {
     let node = pick_member(world);
     let backup = world.machine(node).volume.backup();
     world.backups.entry(node).or_insert(backup);
-    world.workload.borrow_mut().is_idle = world.random.u8(..4) == 0;
+    world.workload().is_idle = world.random.u8(..4) == 0;
     pause(world);
     let (name, fault) = world.random.choice(FAULTS).unwrap();
     world.trace_event(&format!("--- {name}"));
@@ -93,9 +93,9 @@ fn slow_disks(world: &mut World) {
     let (flush_ms, controller) = (world.random.choice([350, 700, 1_500]).unwrap(), world.controller());
     world.trace_event(&format!("flushes take {flush_ms} ms"));
     world.members.iter().for_each(|node| world.machine(*node).volume.set_flush_ms(flush_ms));
-    let term = world.quorum(controller).unwrap().status().term;
+    let term = world.view(controller).unwrap().status.term;
     world.expect_progress(10_000 + 40 * flush_ms);
-    if world.quorum(controller).unwrap().status().term != term {
+    if world.view(controller).unwrap().status.term != term {
         world.fail("slow flushes have deposed the controller");
     }
     world.take_down(controller);
@@ -167,7 +167,7 @@ fn stale_backup_with_lagging_node(world: &mut World) {
     let is_snapshot = world.random.bool();
     let has_witness = is_snapshot || world.random.bool();
     start_stale_majority(world, Rollback { is_snapshot, has_witness });
-    if world.run_until(8_000, |world| world.members.iter().any(|node| world.quorum(*node).is_some())) {
+    if world.run_until(8_000, |world| world.members.iter().any(|node| world.view(*node).is_some())) {
         world.fail("a stale majority serves");
     }
 }
@@ -177,7 +177,7 @@ fn stale_backup_with_lagging_node(world: &mut World) {
 /// bring everything back.
 fn undetectable_rollback(world: &mut World) {
     let absent = start_stale_majority(world, Rollback { is_snapshot: true, has_witness: false });
-    let acknowledged = world.workload.borrow().acknowledged.clone();
+    let acknowledged = world.workload().acknowledged.clone();
     world.rewind_to(&Image::default());
     world.expect_progress(20_000);
     let witness = absent[0];
@@ -187,7 +187,7 @@ fn undetectable_rollback(world: &mut World) {
         world.exit_reason(witness).unwrap_or_else(|| world.fail("the witness follows a cluster that lost entries"));
     assert!(reason.contains("files are unchanged"), "{reason}");
     recover(world, witness);
-    world.workload.borrow_mut().acknowledged.extend(acknowledged);
+    world.workload().acknowledged.extend(acknowledged);
 }
 
 fn restore_all(world: &mut World) {
@@ -197,7 +197,7 @@ fn restore_all(world: &mut World) {
     for node in observers.into_iter().chain(voters) {
         pause(world);
         backups.push((node, world.machine(node).volume.backup()));
-        newest = world.quorum(node).map(|quorum| quorum.image());
+        newest = world.view(node).map(|view| view.image);
     }
     pause(world);
     for (node, backup) in &backups {
@@ -242,7 +242,7 @@ fn damage_file(world: &mut World) {
 }
 
 fn damage_majority(world: &mut World) {
-    world.workload.borrow_mut().is_idle = true;
+    world.workload().is_idle = true;
     world.run_ms(2_000);
     world.members.clone().into_iter().for_each(|node| world.kill(node));
     for node in shuffled_voters(world).into_iter().skip(1) {
@@ -267,7 +267,7 @@ fn wipe_one(world: &mut World) {
     }
     interrupt_startup(world, node);
     world.start(node);
-    if !world.run_until(30_000, |world| world.quorum(node).is_some()) {
+    if !world.run_until(30_000, |world| world.view(node).is_some()) {
         world.fail("the replaced node does not become ready");
     }
     // Once the node is ready, the cluster must tolerate another node failure.
@@ -284,13 +284,13 @@ fn start_clone(world: &mut World) {
     let voter_hosts = if world.random.bool() { cluster_hosts } else { vec![format!("n{SPARE}")] };
     world.machine(SPARE).voter_hosts = voter_hosts;
     world.machine(SPARE).node_id = node as i32;
-    let before = world.quorum(node).unwrap().status();
+    let before = world.view(node).unwrap().status;
     world.start(SPARE);
-    if world.run_until(8_000, |world| world.quorum(SPARE).is_some()) {
+    if world.run_until(8_000, |world| world.view(SPARE).is_some()) {
         world.fail("the clone serves");
     }
     world.kill(SPARE);
-    let after = world.quorum(node).unwrap_or_else(|| world.fail("the original has stopped")).status();
+    let after = world.view(node).unwrap_or_else(|| world.fail("the original has stopped")).status;
     let ids = |status: &raft::QuorumStatus| {
         status.voters.iter().chain(&status.observers).map(|member| member.directory_id).collect::<Vec<_>>()
     };
@@ -299,9 +299,9 @@ fn start_clone(world: &mut World) {
 
 fn recover_from_one(world: &mut World) {
     let survivor = shuffled_voters(world)[0];
-    let image = world.quorum(survivor).unwrap().image();
+    let image = world.view(survivor).unwrap().image;
     recover(world, survivor);
-    world.workload.borrow_mut().acknowledged.extend(config_keys(&image));
+    world.workload().acknowledged.extend(config_keys(&image));
 }
 
 /// Recovers the cluster from `survivor`. Then checks that each other member exits as fenced when started, and wipes its

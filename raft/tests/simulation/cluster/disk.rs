@@ -1,4 +1,5 @@
 //! A node's volume: a simulated disk whose flushes take simulated time, and which can be copied, restored and damaged.
+//! It takes the place of the volumes of `simos`, which have no block-level snapshots and no stale data after a power cut.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,33 +11,33 @@ use bytes::Bytes;
 use simdisk::SimDisk;
 use storage::{Disk, DiskFile, file_io};
 
-pub(crate) const DATA_DIR: &str = "/data";
+pub(super) const DATA_DIR: &str = "/data";
 
 /// A simulated volume. Clones share the same data.
 #[derive(Clone, Debug)]
-pub(crate) struct Volume {
-    pub(crate) disk: SimDisk,
+pub(super) struct Volume {
+    pub(super) disk: SimDisk,
     /// The file system identity of the volume's files. A block-level snapshot preserves it; a file copy does not.
-    pub(crate) identity: u64,
+    pub(super) identity: u64,
     flush_ms: Arc<AtomicU64>,
 }
 
 /// The files of a volume at one moment.
 #[derive(Clone)]
-pub(crate) struct Backup {
-    pub(crate) identity: u64,
-    pub(crate) files: Vec<(PathBuf, Vec<u8>)>,
+pub(super) struct Backup {
+    pub(super) identity: u64,
+    pub(super) files: Vec<(PathBuf, Vec<u8>)>,
 }
 
 #[derive(Debug)]
 struct VolumeFile(Arc<dyn DiskFile>, Volume);
 
 impl Volume {
-    pub(crate) fn new(identity: u64) -> Volume {
+    pub(super) fn new(identity: u64) -> Volume {
         Volume { disk: SimDisk::default(), identity, flush_ms: Arc::new(AtomicU64::new(1)) }
     }
 
-    pub(crate) fn restored(backup: &Backup) -> Volume {
+    pub(super) fn restored(backup: &Backup) -> Volume {
         let volume = Volume::new(backup.identity);
         for (path, content) in &backup.files {
             file_io::create_dir(&volume.disk, path.parent().unwrap()).unwrap();
@@ -45,7 +46,7 @@ impl Volume {
         volume
     }
 
-    pub(crate) fn backup(&self) -> Backup {
+    pub(super) fn backup(&self) -> Backup {
         let (mut found, mut dirs) = (Vec::new(), vec![PathBuf::from(DATA_DIR)]);
         while let Some(dir) = dirs.pop() {
             for (name, is_dir) in self.list(&dir).unwrap_or_default() {
@@ -61,12 +62,12 @@ impl Volume {
         Backup { identity: self.identity, files: found }
     }
 
-    pub(crate) fn set_flush_ms(&self, flush_ms: u64) {
+    pub(super) fn set_flush_ms(&self, flush_ms: u64) {
         self.flush_ms.store(flush_ms, Ordering::Relaxed);
     }
 
     fn spend_flush_time(&self) {
-        raft::simulated::spend_disk_time(Duration::from_millis(self.flush_ms.load(Ordering::Relaxed)));
+        std::thread::sleep(Duration::from_millis(self.flush_ms.load(Ordering::Relaxed)));
     }
 }
 

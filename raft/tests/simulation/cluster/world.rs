@@ -1,69 +1,69 @@
 //! The simulated cluster, the operations that an operator or a failure performs on it, and the invariants.
 
-use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::net::Ipv4Addr;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use fastrand::Rng;
-use raft::Quorum;
+use simos::Link;
 use state::cluster::Image;
 use tokio::sync::watch;
-use turmoil::Sim;
+use tracing::Level;
 
-use crate::disk::{Backup, Volume};
-use crate::node::{self, Machine, Process, Workload, config_keys};
+use super::disk::{Backup, Volume};
+use super::node::{self, Machine, Process, Shared, View, Workload, config_keys};
 
 /// The index of the spare machine, on which copies of other nodes are started.
-pub(crate) const SPARE: usize = 0;
+pub(super) const SPARE: usize = 0;
 /// One more than the largest number of voters that a cluster chooses by itself.
 const RESIZABLE_NODES_MAX: usize = 6;
-const TICK_MS: u64 = 2;
 const CHECK_INTERVAL_MS: u64 = 50;
 const HEAL_TIMEOUT_MS: u64 = 120_000;
 
-pub(crate) struct World {
-    pub(crate) random: Rng,
-    /// The node IDs of the voters. A node's ID is also its index in `machines`.
-    pub(crate) voters: Vec<usize>,
+pub(super) struct World {
+    pub(super) random: Rng,
+    /// The node IDs of the voters. A node's ID is also its index in `hosts`.
+    pub(super) voters: Vec<usize>,
     /// The voters, followed by the observers.
-    pub(crate) members: Vec<usize>,
-    pub(crate) workload: Rc<RefCell<Workload>>,
+    pub(super) members: Vec<usize>,
     /// Backups from earlier in the cluster's history, by node.
-    pub(crate) backups: BTreeMap<usize, Backup>,
-    sim: Sim<'static>,
-    machines: Vec<Rc<RefCell<Machine>>>,
+    pub(super) backups: BTreeMap<usize, Backup>,
+    workload: Arc<Shared<Workload>>,
+    hosts: Vec<Host>,
+    /// The state of a link that is not cut.
+    link: Link,
+    log_level: Option<Level>,
     /// The first metadata image seen at each log index. Every node must have the same image at that index.
-    images: BTreeMap<u64, Image>,
+    images: BTreeMap<u64, Arc<Image>>,
+}
+
+/// A machine, and what stands for it in `simos`.
+struct Host {
+    machine: Arc<Shared<Machine>>,
+    os: simos::Machine,
+    process: Option<simos::Process>,
 }
 
 impl World {
     /// A cluster whose voters are those in the configured list.
-    pub(crate) fn listed(seed: u64) -> World {
-        World::new(seed, &[(3, 0), (3, 0), (3, 1), (5, 0)], false)
+    pub(super) fn listed(seed: u64, log_level: Option<Level>) -> World {
+        World::new(seed, log_level, &[(3, 0), (3, 0), (3, 1), (5, 0)], false)
     }
 
     /// A cluster that nodes can join and leave.
-    pub(crate) fn resizable(seed: u64) -> World {
-        World::new(seed, &[(1, 0), (3, 0), (5, 0)], true)
+    pub(super) fn resizable(seed: u64, log_level: Option<Level>) -> World {
+        World::new(seed, log_level, &[(1, 0), (3, 0), (5, 0)], true)
     }
 
     /// `sizes` are the possible numbers of voters and observers at the start.
-    fn new(seed: u64, sizes: &[(usize, usize)], auto_join: bool) -> World {
-        raft::simulated::seed(seed);
+    fn new(seed: u64, log_level: Option<Level>, sizes: &[(usize, usize)], auto_join: bool) -> World {
         let mut random = Rng::with_seed(seed);
         let (voters, observers) = *random.choice(sizes).unwrap();
-        let mut sim = turmoil::Builder::new()
-            .rng_seed(seed)
-            .simulation_duration(Duration::from_secs(100_000))
-            .tick_duration(Duration::from_millis(TICK_MS))
-            .max_message_latency(Duration::from_millis(random.u64(1..20)))
-            .tcp_capacity(4096)
-            .ephemeral_ports(10_000..=65_535)
-            .build();
-        let (workload, mut machines) = (Rc::<RefCell<Workload>>::default(), Vec::new());
+        let link = Link::Slow(Duration::from_millis(random.u64(1..20)));
+        let mut hosts = Vec::new();
         for index in 0..=if auto_join { RESIZABLE_NODES_MAX } else { voters + observers } {
-            let machine = Rc::new(RefCell::new(Machine {
+            let machine = Shared::new(Machine {
                 node_id: index as i32,
                 host: format!("n{index}"),
                 voter_hosts: (1..=voters).map(|voter| format!("n{voter}")).collect(),
@@ -73,100 +73,113 @@ impl World {
                 requested_change: None,
                 is_stopping: false,
                 wait_reason: watch::Sender::new(None),
-            }));
-            machines.push(Rc::clone(&machine));
-            let workload = Rc::clone(&workload);
-            sim.host(format!("n{index}"), move || node::run(Rc::clone(&machine), Rc::clone(&workload)));
+            });
+            let os = simos::Machine::new(Ipv4Addr::new(10, 0, 0, index as u8 + 1), 1);
+            os.publish(&format!("n{index}"));
+            hosts.push(Host { machine, os, process: None });
         }
-        World {
+        let world = World {
             random,
             voters: (1..=voters).collect(),
             members: (1..=voters + observers).collect(),
-            workload,
+            workload: Arc::default(),
             backups: BTreeMap::new(),
-            sim,
-            machines,
+            hosts,
+            link,
+            log_level,
             images: BTreeMap::new(),
-        }
+        };
+        (0..world.hosts.len()).for_each(|node| world.set_links(node, link));
+        world
     }
 
-    pub(crate) fn trace_event(&self, event: &str) {
-        println!("{:>8} ms: {event}", self.sim.elapsed().as_millis());
+    pub(super) fn trace_event(&self, event: &str) {
+        println!("{event}");
     }
 
-    pub(crate) fn machine(&self, node: usize) -> RefMut<'_, Machine> {
-        self.machines[node].borrow_mut()
+    pub(super) fn machine(&self, node: usize) -> MutexGuard<'_, Machine> {
+        self.hosts[node].machine.lock()
+    }
+
+    pub(super) fn workload(&self) -> MutexGuard<'_, Workload> {
+        self.workload.lock()
     }
 
     /// The machines on which a new node can start.
-    pub(crate) fn absent_machines(&self) -> Vec<usize> {
-        (1..self.machines.len()).filter(|node| !self.members.contains(node)).collect()
+    pub(super) fn absent_machines(&self) -> Vec<usize> {
+        (1..self.hosts.len()).filter(|node| !self.members.contains(node)).collect()
     }
 
     /// Gives every member the addresses of all members, which a node needs after it has lost its log.
-    pub(crate) fn update_lists(&mut self) {
+    pub(super) fn update_lists(&mut self) {
         let hosts: Vec<String> = self.members.iter().map(|node| format!("n{node}")).collect();
         self.members.iter().for_each(|node| self.machine(*node).voter_hosts.clone_from(&hosts));
         // A backup from before a membership change may not know any current member.
         self.backups.clear();
     }
 
-    pub(crate) fn quorum(&self, node: usize) -> Option<Quorum> {
+    pub(super) fn view(&self, node: usize) -> Option<View> {
         match &self.machine(node).process {
-            Process::Ready(quorum) => Some(quorum.clone()),
+            Process::Ready(view) => Some(view.clone()),
             _ => None,
         }
     }
 
-    pub(crate) fn exit_reason(&self, node: usize) -> Option<String> {
+    pub(super) fn exit_reason(&self, node: usize) -> Option<String> {
         match &self.machine(node).process {
             Process::Exited(reason) => Some(reason.clone()),
             _ => None,
         }
     }
 
-    pub(crate) fn controller(&self) -> usize {
-        let leader = self.members.iter().find_map(|node| self.quorum(*node)?.leader_id());
+    pub(super) fn controller(&self) -> usize {
+        let leader = self.members.iter().find_map(|node| self.view(*node)?.status.leader_id);
         leader.map(|leader| leader as usize).filter(|leader| self.members.contains(leader)).unwrap_or(self.members[0])
     }
 
-    pub(crate) fn start(&mut self, node: usize) {
+    pub(super) fn start(&mut self, node: usize) {
         self.trace_event(&format!("start {node}"));
-        self.replace_process(node, Process::Starting);
+        self.end_process(node);
+        self.machine(node).process = Process::Starting;
+        let host = &mut self.hosts[node];
+        let (machine, workload, log_level) = (Arc::clone(&host.machine), Arc::clone(&self.workload), self.log_level);
+        host.process = Some(host.os.spawn(&format!("n{node}"), move || node::main(&machine, &workload, log_level)));
     }
 
-    pub(crate) fn kill(&mut self, node: usize) {
+    pub(super) fn kill(&mut self, node: usize) {
         self.trace_event(&format!("kill {node}"));
-        self.replace_process(node, Process::Off);
+        self.end_process(node);
     }
 
-    fn replace_process(&mut self, node: usize, process: Process) {
-        self.machine(node).process = process;
+    /// Leaves the machine running, so that it refuses connections.
+    fn end_process(&mut self, node: usize) {
+        self.hosts[node].process.take().into_iter().for_each(simos::Process::kill);
+        self.hosts[node].os.power_on();
+        self.machine(node).process = Process::Off;
         self.machine(node).is_stopping = false;
-        self.sim.bounce(format!("n{node}"));
         self.machine(node).volume.disk.end_process();
     }
 
-    pub(crate) fn stop(&mut self, node: usize) {
+    pub(super) fn stop(&mut self, node: usize) {
         self.machine(node).is_stopping = true;
-        self.run_until(5_000, |world| world.quorum(node).is_none());
+        self.run_until(5_000, |world| world.view(node).is_none());
         self.kill(node);
     }
 
     /// Simulates a power cut: the disk fails mid-operation, and the machine stops responding.
-    pub(crate) fn cut_power(&mut self, node: usize) {
+    pub(super) fn cut_power(&mut self, node: usize) {
         self.trace_event(&format!("power cut of {node}"));
         let disk = self.machine(node).volume.disk.clone();
         disk.fail_power_after(self.random.u64(..8));
         let delay_ms = self.random.u64(..300);
         self.run_ms(delay_ms);
         self.machine(node).process = Process::Off;
-        self.sim.crash(format!("n{node}"));
+        self.hosts[node].os.cut_power();
         disk.restart(&mut self.random);
     }
 
     /// Takes a node down by a kill, a clean stop or a power cut, at random.
-    pub(crate) fn take_down(&mut self, node: usize) {
+    pub(super) fn take_down(&mut self, node: usize) {
         match self.random.u8(..3) {
             0 => self.kill(node),
             1 => self.stop(node),
@@ -174,32 +187,35 @@ impl World {
         }
     }
 
-    /// Delays all traffic of a node until [`World::heal`].
-    pub(crate) fn isolate(&mut self, node: usize) {
+    /// Cuts all links of a node until [`World::heal`].
+    pub(super) fn isolate(&mut self, node: usize) {
         self.trace_event(&format!("isolate {node}"));
-        self.members
-            .iter()
-            .filter(|other| **other != node)
-            .for_each(|other| self.sim.hold(format!("n{node}"), format!("n{other}")));
+        self.set_links(node, Link::Cut);
+    }
+
+    fn set_links(&self, node: usize, link: Link) {
+        let own = self.hosts[node].os;
+        for other in self.hosts.iter().map(|host| host.os).filter(|other| *other != own) {
+            own.set_link(other, link);
+            other.set_link(own, link);
+        }
     }
 
     /// Resets the expected state to `image`, after an operator has accepted the loss of all changes that it lacks.
-    pub(crate) fn rewind_to(&mut self, image: &Image) {
-        self.workload.borrow_mut().acknowledged = config_keys(image);
+    pub(super) fn rewind_to(&mut self, image: &Image) {
+        self.workload().acknowledged = config_keys(image);
         self.images.clear();
         self.backups.clear();
     }
 
-    pub(crate) fn run_ms(&mut self, duration_ms: u64) {
+    pub(super) fn run_ms(&mut self, duration_ms: u64) {
         self.run_until(duration_ms, |_| false);
     }
 
     /// Returns whether `is_done` became true in time.
-    pub(crate) fn run_until(&mut self, timeout_ms: u64, mut is_done: impl FnMut(&mut World) -> bool) -> bool {
+    pub(super) fn run_until(&mut self, timeout_ms: u64, mut is_done: impl FnMut(&mut World) -> bool) -> bool {
         for _ in 0..timeout_ms.div_ceil(CHECK_INTERVAL_MS) {
-            for _ in 0..CHECK_INTERVAL_MS / TICK_MS {
-                self.sim.step().unwrap();
-            }
+            std::thread::sleep(Duration::from_millis(CHECK_INTERVAL_MS));
             self.check_images_agree();
             if is_done(self) {
                 return true;
@@ -209,11 +225,9 @@ impl World {
     }
 
     fn check_images_agree(&mut self) {
-        for (node, quorum) in
-            self.members.clone().into_iter().filter_map(|node| Some((node, self.quorum(node)?))).collect::<Vec<_>>()
-        {
-            let image = quorum.image();
-            let first = self.images.entry(image.applied_index()).or_insert_with(|| Image::clone(&image));
+        for node in &self.members {
+            let Some(View { image, .. }) = self.view(*node) else { continue };
+            let first = self.images.entry(image.applied_index()).or_insert_with(|| Arc::clone(&image));
             if first.controller_epoch() != image.controller_epoch() || first.all_configs().ne(image.all_configs()) {
                 self.fail(&format!("node {node} has another image at entry {}", image.applied_index()));
             }
@@ -221,23 +235,20 @@ impl World {
     }
 
     /// Fails the test unless clients get a few more changes acknowledged within `timeout_ms`.
-    pub(crate) fn expect_progress(&mut self, timeout_ms: u64) {
-        let target = self.workload.borrow().acknowledged.len() + 5;
-        self.workload.borrow_mut().is_idle = false;
-        if !self.run_until(timeout_ms, |world| world.workload.borrow().acknowledged.len() >= target) {
+    pub(super) fn expect_progress(&mut self, timeout_ms: u64) {
+        let target = self.workload().acknowledged.len() + 5;
+        self.workload().is_idle = false;
+        if !self.run_until(timeout_ms, |world| world.workload().acknowledged.len() >= target) {
             self.fail("the cluster makes no progress");
         }
     }
 
     /// Ends all network and disk faults, and starts the nodes that are down, other than `lost`, in random order.
-    pub(crate) fn end_faults_except(&mut self, lost: Option<usize>) {
+    pub(super) fn end_faults_except(&mut self, lost: Option<usize>) {
         let mut members = self.members.clone();
         self.random.shuffle(&mut members);
         for node in &members {
-            members
-                .iter()
-                .filter(|other| *other > node)
-                .for_each(|other| self.sim.release(format!("n{node}"), format!("n{other}")));
+            self.set_links(*node, self.link);
             self.machine(*node).volume.set_flush_ms(1);
         }
         for node in members {
@@ -250,9 +261,9 @@ impl World {
     }
 
     /// Ends all faults, and checks that nothing is lost.
-    pub(crate) fn heal(&mut self) {
+    pub(super) fn heal(&mut self) {
         self.end_faults_except(None);
-        if self.machines[SPARE].borrow().auto_join {
+        if self.machine(SPARE).auto_join {
             // Until the cluster has settled, only the number of voters is known.
             let count = self.members.len().min(5);
             self.voters = self.members[..count - (1 - count % 2)].to_vec();
@@ -261,16 +272,16 @@ impl World {
             self.fail("the cluster does not heal");
         }
         self.expect_progress(HEAL_TIMEOUT_MS);
-        let acknowledged = self.workload.borrow().acknowledged.clone();
+        let acknowledged = self.workload().acknowledged.clone();
         let has_all = |world: &World, node: usize| {
-            world.quorum(node).is_some_and(|quorum| config_keys(&quorum.image()).is_superset(&acknowledged))
+            world.view(node).is_some_and(|view| config_keys(&view.image).is_superset(&acknowledged))
         };
         if !self.run_until(HEAL_TIMEOUT_MS, |world| {
             world.is_healed() && world.members.iter().all(|node| has_all(world, *node))
         }) {
             self.fail("an acknowledged change is lost");
         }
-        let status = self.quorum(self.members[0]).unwrap().status();
+        let status = self.view(self.members[0]).unwrap().status;
         self.voters = status.voters.iter().map(|voter| voter.node_id as usize).collect();
         self.members.sort_by_key(|node| (!self.voters.contains(node), *node));
         self.trace_event(&format!("healed with {} changes", acknowledged.len()));
@@ -280,21 +291,23 @@ impl World {
         if let Some(reason) = self.members.iter().find_map(|node| self.exit_reason(*node)) {
             self.fail(&format!("a node has exited: {reason}"));
         }
-        let has_voters = |quorum: Quorum| {
-            let status = quorum.status();
+        let has_voters = |View { status, .. }| {
             status.voters.len() == self.voters.len() && status.observers.len() == self.members.len() - self.voters.len()
         };
-        self.members.iter().all(|node| self.quorum(*node).is_some_and(has_voters))
+        self.members.iter().all(|node| self.view(*node).is_some_and(has_voters))
     }
 
-    pub(crate) fn fail(&self, problem: &str) -> ! {
-        let describe = |node: &usize| match &self.machines[*node].borrow().process {
-            Process::Off => format!("{node}: off"),
-            Process::Starting => format!("{node}: starting: {:?}", *self.machines[*node].borrow().wait_reason.borrow()),
-            Process::Ready(quorum) => format!("{node}: {:?}", quorum.status()),
-            Process::Exited(reason) => format!("{node}: exited: {reason}"),
+    pub(super) fn fail(&self, problem: &str) -> ! {
+        let describe = |node: &usize| {
+            let machine = self.machine(*node);
+            match &machine.process {
+                Process::Off => format!("{node}: off"),
+                Process::Starting => format!("{node}: starting: {:?}", *machine.wait_reason.borrow()),
+                Process::Ready(view) => format!("{node}: {:?}", view.status),
+                Process::Exited(reason) => format!("{node}: exited: {reason}"),
+            }
         };
         let nodes: Vec<String> = self.members.iter().map(describe).collect();
-        panic!("{problem} at {:?}\n{}", self.sim.elapsed(), nodes.join("\n"));
+        simos::fail(&format!("{problem}\n{}", nodes.join("\n")))
     }
 }
