@@ -123,7 +123,7 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
     let benchmarks = options.benchmarks()?;
     let rounds = options.rounds;
     if options.flame {
-        flame::check_perf_installed()?;
+        flame::check_tools_installed()?;
     }
     let ottla = prepare(options, &benchmarks)?;
     fs::create_dir_all(&options.out)?;

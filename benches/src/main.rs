@@ -79,7 +79,7 @@ enum Command {
         /// An OpenMessaging Benchmark workload file to run instead of the core set; can be repeated
         #[arg(long = "workload", value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// Sample Ottla's stacks with perf in the first round, and draw a flame graph of each workload
+        /// Sample Ottla's stacks with perf in the first round, and draw a flame graph of each workload with inferno
         #[arg(long)]
         flame: bool,
         /// The Ottla binary to use instead of building one, for example an earlier release

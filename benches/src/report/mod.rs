@@ -14,8 +14,6 @@ use crate::metrics::{Measurements, ResultTable};
 use crate::number_format::format_number;
 use crate::performance_targets;
 
-pub(crate) use plot::escape_xml;
-
 /// The conditions of the run.
 #[derive(Serialize)]
 pub(crate) struct RunInfo {

@@ -84,7 +84,7 @@ fn colour(contender: Contender) -> &'static str {
 }
 
 /// Escapes text for SVG.
-pub(crate) fn escape_xml(text: &str) -> String {
+fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 

@@ -1,15 +1,10 @@
-//! Flame graphs of a broker under load, rendered from `perf` stack samples.
+//! Flame graphs of a broker under load. `perf` samples the stacks, and inferno folds and draws them.
 
-mod call_tree;
-mod draw;
-
-use std::io::Read as _;
+use std::io::{Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-
-use call_tree::CallTree;
 
 /// Sampling frequency per thread, chosen to avoid lockstep with periodic timers.
 const SAMPLES_PER_SECOND: &str = "499";
@@ -19,13 +14,32 @@ pub(crate) struct FlameGraph {
     pub(crate) svg: String,
 }
 
-/// Checks that `perf` is installed. The error names the package to install.
-pub(crate) fn check_perf_installed() -> Result<(), String> {
-    let mut perf = Command::new("perf");
-    let exit_status = perf.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    match exit_status {
-        Ok(status) if status.success() => Ok(()),
-        _ => Err("--flame requires perf; on Debian, install the package linux-perf".into()),
+/// Checks that `perf` and inferno are installed. The error says how to install what is missing.
+pub(crate) fn check_tools_installed() -> Result<(), String> {
+    const INSTALL_INFERNO: &str = "run `cargo install inferno`";
+    for (program, option, remedy) in [
+        ("perf", "--version", "on Debian, install the package linux-perf"),
+        ("inferno-collapse-perf", "--help", INSTALL_INFERNO),
+        ("inferno-flamegraph", "--help", INSTALL_INFERNO),
+    ] {
+        run(Command::new(program).arg(option), &[]).map_err(|_| format!("--flame requires {program}; {remedy}"))?;
+    }
+    Ok(())
+}
+
+/// Runs a command on `input` and returns its standard output.
+fn run(command: &mut Command, input: &[u8]) -> Result<Vec<u8>, String> {
+    let program = command.get_program().display().to_string();
+    // Pass the input as a file: with a pipe, this process would have to write and read at the same time.
+    let output = tempfile::tempfile().and_then(|mut file| {
+        file.write_all(input)?;
+        file.rewind()?;
+        command.stdin(file).output()
+    });
+    let output = output.map_err(|error| format!("{program}: {error}"))?;
+    match output.status.success() {
+        true => Ok(output.stdout),
+        false => Err(format!("{program}: {}", String::from_utf8_lossy(&output.stderr).trim())),
     }
 }
 
@@ -65,16 +79,17 @@ impl Recording {
         }
         let mut script = Command::new("perf");
         // Pass `--no-inline`, because resolving inlined functions takes minutes.
-        script.args(["script", "--no-inline", "--fields", "comm,ip,sym", "--input"]).arg(&self.data_path);
-        let output = script.stdin(Stdio::null()).stderr(Stdio::null()).output();
-        let output = output.map_err(|error| format!("perf script: {error}"))?;
+        script.args(["script", "--no-inline", "--input"]).arg(&self.data_path);
+        let samples = run(&mut script, &[]);
         // Best effort: the next recording overwrites a leftover file.
         let _ = std::fs::remove_file(&self.data_path);
-        let call_tree = CallTree::from_perf_script(&String::from_utf8_lossy(&output.stdout));
-        match call_tree.samples() {
-            0 => Err(format!("perf recorded no samples: {}", stderr_text.trim())),
-            _ => Ok(FlameGraph { svg: draw::svg(&call_tree) }),
+        let samples = samples.map_err(|error| format!("{error} {}", stderr_text.trim()))?;
+        let stacks = run(Command::new("inferno-collapse-perf").arg("--kernel"), &samples)?;
+        if stacks.is_empty() {
+            return Err(format!("perf recorded no samples: {}", stderr_text.trim()));
         }
+        let svg = run(&mut Command::new("inferno-flamegraph"), &stacks)?;
+        Ok(FlameGraph { svg: String::from_utf8_lossy(&svg).into_owned() })
     }
 
     fn interrupt(&mut self) {
@@ -112,7 +127,7 @@ mod tests {
 
     #[test]
     fn busy_process_appears_in_flame_graph() {
-        if let Err(missing) = check_perf_installed() {
+        if let Err(missing) = check_tools_installed() {
             eprintln!("not tested: {missing}");
             return;
         }
@@ -125,7 +140,7 @@ mod tests {
             std::thread::sleep(length);
             match recording.finish() {
                 Ok(flame) => {
-                    assert!(flame.svg.contains("<title>sh: "), "{}", flame.svg);
+                    assert!(flame.svg.contains("<title>sh ("), "{}", flame.svg);
                     return;
                 }
                 Err(error) if error.contains("perf_event_paranoid") => {
