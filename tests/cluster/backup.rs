@@ -182,7 +182,7 @@ async fn restore_points_under_faults_hold_whole_transactions() {
     store.set_mode(Mode::Flaky);
     let restored = start(&[&bucket, "ottla.restore=latest"]);
     history.check(&restored.client().await, ms(latest[1]), ms(latest[2])).await;
-    check_replicas(&restored, "plain", 3);
+    check_replicas(&restored.data_dirs(), "plain", 3);
     drop(restored);
 
     store.set_mode(Mode::Healthy);
@@ -300,7 +300,7 @@ async fn one_node_is_restored_onto_three_which_restore_a_topic() {
     nodes.restart_all();
     nodes.until_in_sync(2, "copy").await;
     assert_eq!(offset_at(&nodes.bootstrap, "copy", "latest"), Some(3));
-    check_replicas(&nodes, "copy", 1);
+    check_replicas(&nodes.data_dirs(), "copy", 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -317,7 +317,7 @@ async fn a_replica_whose_restore_point_is_gone_does_not_hold_up_an_election() {
     std::fs::remove_dir_all(directory.path().join("points")).unwrap();
     nodes.restart_all();
     nodes.until_in_sync(2, "copy").await;
-    check_replicas(&nodes, "copy", 1);
+    check_replicas(&nodes.data_dirs(), "copy", 1);
     assert_eq!(run(&nodes.bootstrap, "consume copy --exit-at-end"), "a\nb");
 }
 
@@ -357,7 +357,7 @@ async fn a_replica_that_cannot_download_replicates_even_if_the_minimum_isr_needs
     nodes.until_in_sync(1, "copy").await;
     run_with_input(&nodes.bootstrap, "produce copy", "c\n");
     assert_eq!(run(&nodes.bootstrap, "consume copy --exit-at-end"), "a\nb\nc");
-    check_replicas(&nodes, "copy", 1);
+    check_replicas(&nodes.data_dirs(), "copy", 1);
 }
 
 #[test]

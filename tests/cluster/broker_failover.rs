@@ -45,7 +45,7 @@ async fn cluster_survives_loss_of_any_broker() {
         assert!(written.longest_gap < ACK_GAP_MAX, "[timeout] nothing was acknowledged for {:?}", written.longest_gap);
     }
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -74,7 +74,7 @@ async fn paused_leader_is_replaced_and_rejoins() {
     let written = load.stop().await;
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 /// Pauses a broker while the controller fails over, so the new controller has never heard from that broker. That alone

@@ -90,8 +90,8 @@ async fn run_seed(seed: u64) {
         );
     }
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, LOAD_TOPIC, PARTITIONS);
-    check_replicas(&nodes, NUMBERS_TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), LOAD_TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), NUMBERS_TOPIC, PARTITIONS);
 }
 
 /// Injects one fault and then undoes it.

@@ -30,5 +30,5 @@ async fn leader_with_failed_disk_fails_over() {
     let written = load.stop().await;
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }

@@ -54,7 +54,7 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
     let written = load.stop().await;
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 /// The active controller's disk hangs, and a new controller fences the broker on that node. This happens before that
@@ -116,7 +116,7 @@ async fn the_cluster_recovers_after_all_disks_hung() {
     let written = load.stop().await;
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,7 +3,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod acked_record_checks;
 mod backup;
 mod balance;
 mod bootstrap;
@@ -18,14 +17,12 @@ mod console;
 mod console_partial_results;
 mod coordinator_failover;
 mod deleted_records;
-mod direct_requests;
 mod event_logging;
 mod failed_disk;
 mod fetch_from_follower;
 mod full_disk;
 mod hung_disk;
 mod idle_partition;
-mod load;
 mod log_dirs;
 mod log_dirs_faults;
 mod membership;
@@ -55,3 +52,5 @@ mod unclean_elections;
 mod unfinished_restore;
 mod upgrade;
 mod workload;
+
+use test_support::{acked_record_checks, direct_requests, load};

@@ -103,7 +103,7 @@ async fn isolated_broker_loses_nothing_and_rejoins() {
     eprintln!("{written:?}");
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 /// Clients can reach the broker, but its peers receive nothing from it. Producers that wait for replication on that
@@ -129,7 +129,7 @@ async fn one_way_partition_does_not_stall_producers() {
         assert!(written.longest_gap < PRODUCE_STALL_MAX, "nothing was acknowledged for {:?}", written.longest_gap);
     }
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 /// Members can still reach the deposed leader, which must not deliver the records that its successor hands out.

@@ -87,7 +87,7 @@ async fn assert_healed(mut nodes: TestCluster, records: usize) {
     nodes.until_in_sync(1, TOPIC).await;
     assert_eq!(count_records(&nodes).await, records);
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, 1);
+    check_replicas(&nodes.data_dirs(), TOPIC, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -41,7 +41,7 @@ async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     nodes.up[&2].await_line(&["WARN", "the data directory is an older copy"]);
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }
 
 /// The backup is taken from a running broker, like a volume snapshot. It therefore has the ID of the broker's latest
@@ -66,5 +66,5 @@ async fn broker_restored_from_volume_snapshot_is_detected_as_stale() {
     let written = load.stop().await;
     check_acknowledged(&cluster, TOPIC, &written).await;
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, PARTITIONS);
+    check_replicas(&nodes.data_dirs(), TOPIC, PARTITIONS);
 }

@@ -95,7 +95,7 @@ async fn a_corrupt_replica_is_repaired_from_a_peer() {
         assert_eq!(metric(&nodes.up[&id], "ottla_partitions_corrupt"), 0.0);
     }
     (1..=3).for_each(|id| nodes.stop(id));
-    check_replicas(&nodes, TOPIC, 1);
+    check_replicas(&nodes.data_dirs(), TOPIC, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,21 +4,17 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use client::{Cluster, Connection};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
-use protocol::messages::describe_quorum::{DescribeQuorumRequest, RequestedPartitionData, RequestedTopicData};
-use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use protocol::messages::metadata::MetadataRequest;
 use security::ClientSecurity;
 use tempfile::TempDir;
 use test_support::binary_under_test::ottla_path;
-use test_support::broker_process::{BrokerProcess, DEADLINE};
-use tokio::time::Instant;
-
-/// Polling interval for cluster state.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+use test_support::broker_process::BrokerProcess;
+pub(crate) use test_support::direct_requests::PartitionView;
+use test_support::direct_requests::{controller, until_partitions};
 
 /// Brokers with IDs from 1. Each has its own loopback address, so it can use Kafka's default ports across restarts.
 pub(crate) struct TestCluster {
@@ -227,12 +223,7 @@ impl TestCluster {
 impl TestCluster {
     /// The active controller, as reported by a running broker.
     pub(crate) async fn controller(&self) -> i32 {
-        let partition = RequestedPartitionData { partition_index: 0 };
-        let topic_name = "__cluster_metadata".to_owned();
-        let topics = vec![RequestedTopicData { topic_name, partitions: vec![partition] }];
-        let connection = self.connection(*self.up.keys().next().unwrap()).await;
-        let response = connection.send(&DescribeQuorumRequest { topics }).await.unwrap();
-        response.topics[0].partitions[0].leader_id
+        controller(&self.connection(*self.up.keys().next().unwrap()).await).await
     }
 }
 
@@ -274,13 +265,6 @@ pub(crate) async fn create_assigned_topic(cluster: &Cluster, name: &str, replica
     crate::direct_requests::eventually("the topic is created", is_created).await;
 }
 
-/// A partition, as a broker sees it.
-#[derive(Debug)]
-pub(crate) struct PartitionView {
-    pub(crate) leader: i32,
-    pub(crate) isr: Vec<i32>,
-}
-
 impl TestCluster {
     /// Waits until `condition` holds for the topic's partitions as seen by the healthy broker `node_id`.
     pub(crate) async fn until_partitions(
@@ -289,24 +273,7 @@ impl TestCluster {
         topic: &str,
         condition: impl Fn(&[PartitionView]) -> bool,
     ) {
-        let started = Instant::now();
-        let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
-        let request = MetadataRequest { topics, ..Default::default() };
-        let connection = self.connection(node_id).await;
-        loop {
-            let mut response = connection.send(&request).await.unwrap();
-            let mut partitions = response.topics.remove(0).partitions;
-            partitions.sort_by_key(|partition| partition.partition_index);
-            let seen = partitions
-                .into_iter()
-                .map(|partition| PartitionView { leader: partition.leader_id, isr: partition.isr_nodes });
-            let seen: Vec<PartitionView> = seen.collect();
-            if !seen.is_empty() && condition(&seen) {
-                return;
-            }
-            assert!(started.elapsed() < DEADLINE, "[timeout] broker {node_id} still sees {seen:?}");
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        until_partitions(&self.connection(node_id).await, topic, condition).await;
     }
 
     /// Waits until every running node lists all running brokers in its metadata. A broker can be ready before the other

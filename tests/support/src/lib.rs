@@ -8,6 +8,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[cfg(feature = "process")]
+pub mod acked_record_checks;
 pub mod allocator;
 #[cfg(feature = "process")]
 pub mod backup;
@@ -19,6 +21,8 @@ pub mod broker_process;
 pub mod clock_shim;
 #[cfg(feature = "storage")]
 pub mod compaction_model;
+#[cfg(feature = "process")]
+pub mod direct_requests;
 #[cfg(feature = "fake-s3")]
 pub mod fake_s3;
 #[cfg(feature = "process")]
@@ -32,6 +36,8 @@ pub mod http_client;
 pub mod http_routes;
 #[cfg(feature = "process")]
 pub mod journal_power_loss;
+#[cfg(feature = "process")]
+pub mod load;
 #[cfg(feature = "process")]
 pub mod log_dirs;
 #[cfg(feature = "storage")]

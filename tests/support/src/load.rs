@@ -6,10 +6,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use client::{Cluster, OutgoingRecord, Producer};
 use protocol::records::Codec;
-use test_support::broker_process::DEADLINE;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
+
+use crate::broker_process::DEADLINE;
 
 /// Delay between a producer's batches: short enough for continuous traffic, long enough for a busy machine.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
@@ -20,11 +21,11 @@ const BATCH_RECORDS: u64 = 3;
 
 /// A producer's final result.
 #[derive(Debug)]
-pub(crate) struct ProducerOutcome {
+pub struct ProducerOutcome {
     /// Records `0..acknowledged` were acknowledged. One more batch may also have been written.
-    pub(crate) acknowledged: u64,
+    pub acknowledged: u64,
     /// The longest time between two acknowledgements.
-    pub(crate) longest_gap: Duration,
+    pub longest_gap: Duration,
 }
 
 /// State shared by the producers of a [`Load`].
@@ -37,7 +38,7 @@ struct LoadControl {
 }
 
 /// A writer for each partition of a topic.
-pub(crate) struct Load {
+pub struct Load {
     topic: &'static str,
     control: Arc<LoadControl>,
     writers: Vec<JoinHandle<ProducerOutcome>>,
@@ -47,17 +48,12 @@ pub(crate) struct Load {
 
 impl Load {
     /// Starts the producers and waits until each has received an acknowledgement.
-    pub(crate) async fn start(cluster: &Cluster, topic: &'static str, partitions: i32) -> Load {
+    pub async fn start(cluster: &Cluster, topic: &'static str, partitions: i32) -> Load {
         Load::start_paced(cluster, topic, partitions, BATCH_INTERVAL).await
     }
 
     /// Like `start`, with `interval` between a producer's batches.
-    pub(crate) async fn start_paced(
-        cluster: &Cluster,
-        topic: &'static str,
-        partitions: i32,
-        interval: Duration,
-    ) -> Load {
+    pub async fn start_paced(cluster: &Cluster, topic: &'static str, partitions: i32, interval: Duration) -> Load {
         let control = Arc::new(LoadControl { interval, ..LoadControl::default() });
         let (mut writers, mut acknowledged) = (Vec::new(), Vec::new());
         for partition in 0..partitions {
@@ -72,24 +68,24 @@ impl Load {
     }
 
     /// Pauses or resumes the producers. A paused producer sends no new batch, but keeps retrying its batch in flight.
-    pub(crate) fn set_paused(&self, is_paused: bool) {
+    pub fn set_paused(&self, is_paused: bool) {
         self.control.is_paused.store(is_paused, Ordering::Release);
     }
 
     /// The number of acknowledged records in each partition. Fails the test if a writer has failed.
-    pub(crate) fn acknowledged(&self) -> Vec<u64> {
+    pub fn acknowledged(&self) -> Vec<u64> {
         assert!(!self.writers.iter().any(JoinHandle::is_finished), "a writer of {} has failed", self.topic);
         self.acknowledged.iter().map(|receiver| *receiver.borrow()).collect()
     }
 
     /// Checks that each partition has acknowledged a batch that was sent after `before` was taken.
-    pub(crate) fn check_progress_since(&self, before: &[u64]) -> Result<(), String> {
+    pub fn check_progress_since(&self, before: &[u64]) -> Result<(), String> {
         let stuck = self.acknowledged().iter().zip(before).position(|(now, before)| *now < before + 2 * BATCH_RECORDS);
         stuck.map_or(Ok(()), |partition| Err(format!("{}-{partition} acknowledges nothing", self.topic)))
     }
 
     /// Waits until each partition has acknowledged a batch sent after this call.
-    pub(crate) async fn await_progress(&mut self) {
+    pub async fn await_progress(&mut self) {
         for (partition, receiver) in self.acknowledged.iter_mut().enumerate() {
             // Wait for two batches, because the next batch may have been sent before this call.
             let wanted = *receiver.borrow() + 2 * BATCH_RECORDS;
@@ -99,7 +95,7 @@ impl Load {
     }
 
     /// Stops the producers and returns the result for each partition.
-    pub(crate) async fn stop(self) -> Vec<ProducerOutcome> {
+    pub async fn stop(self) -> Vec<ProducerOutcome> {
         self.control.is_stopped.store(true, Ordering::Release);
         let mut outcomes = Vec::new();
         for writer in self.writers {

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use client::Cluster;
-use test_support::partition_reader::{PartitionContents, read_partition};
 
 use crate::load::ProducerOutcome;
-use crate::test_cluster::TestCluster;
+use crate::partition_reader::{PartitionContents, read_partition};
 
 /// Checks that each acknowledged record is in its partition exactly once and in order.
-pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, outcomes: &[ProducerOutcome]) {
+pub async fn check_acknowledged(cluster: &Cluster, topic: &str, outcomes: &[ProducerOutcome]) {
     for (partition, outcome) in (0..).zip(outcomes) {
         let contents = read_partition(cluster, topic, partition).await.unwrap();
         check_contents(&format!("{topic}-{partition}"), &contents, outcome.acknowledged);
@@ -20,7 +19,7 @@ pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, outcomes:
 
 /// Checks that a partition's records are numbered from 0 without a gap or a duplicate, and include all acknowledged
 /// records.
-pub(crate) fn check_contents(partition: &str, contents: &PartitionContents, acknowledged: u64) {
+pub fn check_contents(partition: &str, contents: &PartitionContents, acknowledged: u64) {
     let values = contents.records.iter().map(|record| std::str::from_utf8(record.value.as_ref().unwrap()).unwrap());
     let wrong = values.zip(0u64..).find(|(value, expected)| value.parse() != Ok(*expected));
     assert!(wrong.is_none(), "{partition}: unexpected record {wrong:?}");
@@ -29,13 +28,10 @@ pub(crate) fn check_contents(partition: &str, contents: &PartitionContents, ackn
 }
 
 /// Compares the bytes of every replica's log. All brokers must be stopped.
-pub(crate) fn check_replicas(nodes: &TestCluster, topic: &str, partitions: i32) {
+pub fn check_replicas(data_dirs: &BTreeMap<i32, PathBuf>, topic: &str, partitions: i32) {
     for partition in 0..partitions {
-        let logs: BTreeMap<i32, Vec<u8>> = nodes
-            .data_dirs()
-            .into_iter()
-            .map(|(id, dir)| (id, log_bytes(&dir.join(format!("{topic}-{partition}")))))
-            .collect();
+        let logs: BTreeMap<i32, Vec<u8>> =
+            data_dirs.iter().map(|(id, dir)| (*id, log_bytes(&dir.join(format!("{topic}-{partition}"))))).collect();
         let (first, bytes) = logs.first_key_value().unwrap();
         assert!(!bytes.is_empty(), "{topic}-{partition} has records");
         for (id, other) in &logs {
