@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Lines};
 use std::os::unix::fs::symlink;
 use std::process::{Child, ChildStderr, Command, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use test_support::backup::{assert_fails, broker_command, offset_at, run, run_with_input, try_run, wait_until};
 use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
@@ -107,11 +108,11 @@ async fn a_restore_waits_for_a_sole_replica_that_is_down_and_fills_its_new_disk(
 #[test]
 fn a_topic_that_is_created_again_does_not_pass_for_the_restored_one() {
     let mut restore = StalledRestore::start(1);
-    let signal = |name: &str| Command::new("kill").args([name, &restore.command.id().to_string()]).status().unwrap();
-    signal("-STOP");
+    let signal = |signal| kill_process(Pid::from_child(&restore.command), signal).unwrap();
+    signal(Signal::STOP);
     run(&restore.nodes.bootstrap, "topic delete copy");
     run(&restore.nodes.bootstrap, "topic create copy");
-    signal("-CONT");
+    signal(Signal::CONT);
     restore.assert_outcome(false, "was deleted and created again");
 }
 

@@ -5,6 +5,8 @@ use std::io::Write;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 /// The path of the binary under test. Cargo builds it only for the root package's tests and benchmarks.
 pub fn ottla_path() -> &'static str {
     static PATH: OnceLock<String> = OnceLock::new();
@@ -42,6 +44,5 @@ pub fn run_to_completion(mut command: Command, input: impl AsRef<[u8]>) -> Outpu
 
 /// Sends SIGINT.
 pub fn interrupt(process: &Child) {
-    let status = Command::new("kill").args(["-INT", &process.id().to_string()]).status().unwrap();
-    assert!(status.success());
+    kill_process(Pid::from_child(process), Signal::INT).unwrap();
 }
