@@ -1,5 +1,6 @@
 //! Measures backup, restore and tiered storage against a real S3 server, with a memory limit of 64 MiB:
-//! `tests/clients/seaweedfs/with-store cargo bench --bench backup`. `-- WORDS` selects benchmarks by name.
+//! `tests/clients/seaweedfs/with-store cargo bench --profile dist --bench backup`.
+//! `-- WORDS` selects benchmarks by name.
 
 #![allow(clippy::unwrap_used, reason = "a benchmark fails by panicking")]
 

@@ -1,4 +1,4 @@
-//! Measures how soon a test can use `ottla dev`: `cargo bench --bench dev`.
+//! Measures how soon a test can use `ottla dev`: `cargo bench --profile dist --bench dev`.
 //!
 //! Each output line is a median with its target. The time starts before the process does, and includes creating a topic.
 

@@ -1,4 +1,4 @@
-//! Measures the throughput cost of durability: `cargo bench --bench group_commit`.
+//! Measures the throughput cost of durability: `cargo bench --profile dist --bench group_commit`.
 //!
 //! Sixteen producers send at full speed, each with several requests in flight. Rounds of acks=1 (page cache) and
 //! acks=all (flushed to disk) alternate on one broker. `-- WORDS` selects workloads by name.

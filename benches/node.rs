@@ -1,4 +1,4 @@
-//! Measures the resource usage and latency of a single node: `cargo bench --bench node`.
+//! Measures the resource usage and latency of a single node: `cargo bench --profile dist --bench node`.
 //!
 //! Each output line is a measurement of the release binary and its target. `-- WORDS` selects benchmarks by name.
 

@@ -1,4 +1,5 @@
-//! Measures the time from restart after a kill to the first acknowledged produce: `cargo bench --bench recovery`.
+//! Measures the time from restart after a kill to the first acknowledged produce:
+//! `cargo bench --profile dist --bench recovery`.
 //!
 //! The data is written through the broker beforehand. Each output line is a measurement and its target. `-- WORDS`
 //! selects benchmarks by name.

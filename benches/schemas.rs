@@ -1,4 +1,4 @@
-//! Measures the resource usage and latency of the Schema Registry: `cargo bench --bench schemas`.
+//! Measures the resource usage and latency of the Schema Registry: `cargo bench --profile dist --bench schemas`.
 //!
 //! Each output line is a measurement of the release binary and its target. `-- WORDS` selects benchmarks by name. Set
 //! `KARAPACE=127.0.0.1:8081` to send the same requests to that registry for comparison.

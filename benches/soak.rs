@@ -1,4 +1,5 @@
-//! Checks that memory stays flat under steady load: `cargo bench --bench soak`. Runs for ten minutes, or `-- SECONDS`.
+//! Checks that memory stays flat under steady load: `cargo bench --profile dist --bench soak`.
+//! Runs for ten minutes, or `-- SECONDS`.
 //!
 //! Idempotent producers write to a compacted topic (with more updates than keys, so the cleaner stays busy) and to a
 //! topic with retention. A consumer group reads both. RSS is sampled after a one-minute warm-up.

@@ -29,10 +29,10 @@ pub(crate) fn cargo() -> Command {
 /// Builds the broker and returns its path. `symbols` adds symbols and frame pointers for profiling.
 pub(crate) fn build(symbols: bool) -> Result<PathBuf, String> {
     let mut build = cargo();
-    build.args(["build", "--quiet", "-p", "ottla", "--profile", if symbols { "profiling" } else { "release" }]);
+    build.args(["build", "--quiet", "-p", "ottla", "--profile", if symbols { "profiling" } else { "dist" }]);
     if !symbols {
         output(build)?;
-        return Ok(target_dir().join("release/ottla"));
+        return Ok(target_dir().join("dist/ottla"));
     }
     let flags = std::env::var("RUSTFLAGS").unwrap_or_default();
     build.env("RUSTFLAGS", format!("{flags} -C force-frame-pointers=yes"));

@@ -1,4 +1,4 @@
-//! Compares Ottla, Apache Kafka and a minimal baseline server: `cargo run --release -p benches -- compare`.
+//! Compares Ottla, Apache Kafka and a minimal baseline server: `cargo run --profile dist -p benches -- compare`.
 //!
 //! `compare.rs` runs all rounds, `round.rs` runs one round and `workloads/` defines the workloads. `contender/` starts
 //! the systems under test, `baseline/` is the baseline server and `performance_targets.rs` holds the targets. Load comes from the `loadgen`

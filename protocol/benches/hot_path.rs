@@ -1,4 +1,4 @@
-//! Benchmarks of request decoding, response encoding and record validation: `cargo bench -p protocol`.
+//! Benchmarks of request decoding, response encoding and record validation: `cargo bench --profile dist -p protocol`.
 
 use std::hint::black_box;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Measures startup, commit and restart latency and the memory use of a single-node quorum.
 //!
-//! Run `cargo bench -p raft [directory]`, with a directory on the disk to measure.
+//! Run `cargo bench --profile dist -p raft [directory]`, with a directory on the disk to measure.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

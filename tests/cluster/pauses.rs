@@ -1,6 +1,6 @@
 //! Measures how long clients wait during maintenance: the longest gap between two acknowledgements on any partition.
 //!
-//! `OTTLA_BIN=target/release/ottla cargo test --test cluster pauses -- --ignored --nocapture` prints the figures of
+//! `OTTLA_BIN=target/dist/ottla cargo test --test cluster pauses -- --ignored --nocapture` prints the figures of
 //! docs/performance.md. Every partition has its own acks=all producer, which looks up the leader again 5 ms after an
 //! error, so the figures do not include a client's retry backoff.
 

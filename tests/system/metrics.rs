@@ -232,7 +232,7 @@ async fn metric_cardinality_is_bounded_by_partition_and_group_limits() {
 }
 
 /// Checks the size of `/metrics` and the memory that scraping it takes. Scrape time is measured on the release binary
-/// by `cargo bench --bench node -- scrape` instead.
+/// by `cargo bench --profile dist --bench node -- scrape` instead.
 #[tokio::test]
 async fn scrape_of_thousand_partitions_is_bounded_in_size_and_memory() {
     let broker = BrokerProcess::start(&[]);

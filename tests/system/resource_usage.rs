@@ -1,4 +1,4 @@
-//! Upper bounds on the broker's resource usage. `cargo bench --bench node` measures the actual values.
+//! Upper bounds on the broker's resource usage. `cargo bench --profile dist --bench node` measures the actual values.
 
 use std::net::TcpStream;
 

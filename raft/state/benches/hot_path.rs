@@ -1,4 +1,4 @@
-//! Benchmarks the per-request cost of authorization with 10,000 ACLs: `cargo bench -p state`.
+//! Benchmarks the per-request cost of authorization with 10,000 ACLs: `cargo bench --profile dist -p state`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -26,9 +26,11 @@ use std::time::Duration;
 /// Size limit of the shipped image, with its layer compressed. The design goal is 20 MB; this limit stays just above the
 /// current size, so that growth is a decision.
 const IMAGE_BYTES_MAX: usize = 18 << 20;
+/// Size limit of the shipped binary.
+const PROGRAM_BYTES_MAX: usize = 45_000_000;
 /// The Cargo profile of the released image. Every full test run builds that image, and the client test suites use its
 /// binary.
-const SHIPPED_PROFILE: &str = "release";
+const SHIPPED_PROFILE: &str = "dist";
 /// Timeout of the image tests.
 const TEST_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -124,7 +126,7 @@ pub(crate) fn build_program(target: Target) -> Result<PathBuf, String> {
     Ok(musl_build::output_dir(target, SHIPPED_PROFILE).join("ottla"))
 }
 
-/// Builds `package` with the same settings as the image's binary, so that both share dependencies. Returns its path.
+/// Builds the image's binary together with `package`, so that both share dependencies. Returns the path of the latter.
 pub(crate) fn build_with_image_settings(package: &str) -> Result<PathBuf, String> {
     let target = Target::host();
     let args: Vec<&str> = musl_build::OTTLA_CARGO_ARGS.into_iter().chain(["-p", package, "--bin", package]).collect();
@@ -153,7 +155,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let profile = options.profile.as_deref().unwrap_or(SHIPPED_PROFILE);
     if options.check_reproducible {
         if profile != SHIPPED_PROFILE {
-            return Err("image: twice requires the release profile; other profiles are not reproducible".into());
+            return Err("image: twice requires the profile `dist`; other profiles are not reproducible".into());
         }
         reproducible::require_clean()?;
     }
@@ -182,8 +184,11 @@ pub(crate) fn build_shipped(target: Target) -> Result<(PathBuf, ImageMetadata), 
 }
 
 fn build_layer(target: Target, profile: &str) -> Result<(Vec<u8>, ImageMetadata), String> {
-    let programs =
-        Programs { ottla: musl_build::build_ottla(target, profile)?, packaged: debian::packaged_files(target)? };
+    let ottla = musl_build::build_ottla(target, profile)?;
+    if profile == SHIPPED_PROFILE && ottla.len() > PROGRAM_BYTES_MAX {
+        return Err(format!("image: the binary's {} bytes exceed the limit of {PROGRAM_BYTES_MAX}", ottla.len()));
+    }
+    let programs = Programs { ottla, packaged: debian::packaged_files(target)? };
     let metadata = metadata(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
     Ok((layer::build(programs, metadata.mtime_s)?, metadata))
 }
@@ -246,7 +251,7 @@ fn test(path: &std::path::Path, metadata: &ImageMetadata, target: Target, load_s
     let mut cargo = process::cargo();
     // Select the whole workspace, as the other tests do. Selecting one package would rebuild its dependencies.
     cargo.args(["test", "--locked", "--workspace", "--test", "image", "--", "--test-threads", "2"]);
-    cargo.current_dir(paths::root()).envs(process::clippy_env());
+    cargo.current_dir(paths::root());
     match target.emulator() {
         None => cargo.env("OTTLA_IMAGE", path).env("OTTLA_IMAGE_NAME", format!("ottla:{}", metadata.version)),
         Some(emulator) => cargo.arg("foreign").env("OTTLA_IMAGE_FOREIGN", path).env("OTTLA_EMULATOR", emulator),
