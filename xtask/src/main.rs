@@ -1,8 +1,7 @@
 //! Development commands, run as `cargo xtask <command>`.
 //!
-//! `oracle` runs a real Apache Kafka and its tools, `tidy` checks repository conventions, `test` runs all checks
-//! required for a change, `image` builds the container image and `crash` runs long crash tests. [`main`] lists all
-//! commands.
+//! `oracle` runs a real Apache Kafka and its tools, `tidy` checks repository conventions, `test` runs the checks,
+//! `image` builds the container image and `crash` runs long crash tests. [`main`] lists all commands.
 //!
 //! The crate uses only std and a few libraries for file formats, so that it compiles in seconds. It must not depend
 //! on the crates that it checks.
@@ -26,9 +25,11 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: cargo xtask <command>
 
-  test [--quick|--long] [NAME...]     run all checks, or those whose name starts with NAME
+  test [--quick|--full|--long]        run the checks; by default those that need only Rust, a C compiler and git
+  test [--full] NAME...               run the checks whose name starts with NAME
   test --changed[=COMMIT]             run the checks for what differs from COMMIT, by default HEAD
-  test --list                         list the checks, and why some run only with --long
+  test --list                         list the checks, and why some need --full or --long
+  rust-tests CHECK TARGETS            run the Rust tests of a check in Cargo's TARGETS, such as --workspace --tests
   tidy                                check imports, file sizes, names and links
   dist [--target x86_64|aarch64]      build a .tar.gz, a .deb, a wheel and an npm package in target/dist
        [--binary FILE] [--out DIR]    package an existing binary; write to another directory
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         "mutants" => mutants::run(rest),
         "oracle" => oracle::run(rest),
         "release" => release::run(rest),
+        test::rust_tests::COMMAND => test::rust_tests::run(rest),
         "simulate" => simulate::run(rest),
         "tidy" => tidy::run(),
         "test" => test::run(rest),

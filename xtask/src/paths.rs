@@ -14,6 +14,11 @@ pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
+/// The directory of the logs and reports of `cargo xtask test`.
+pub(crate) fn test_logs() -> PathBuf {
+    target().join("test-logs")
+}
+
 /// The files below `root` that Git does not ignore, relative to it.
 pub(crate) fn source_files(root: &Path) -> Result<Vec<String>, String> {
     let mut git = Command::new("git");

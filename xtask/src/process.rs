@@ -9,17 +9,6 @@ use std::time::{Duration, Instant};
 
 use crate::paths;
 
-/// Whether this is a CI run, which starts with nothing compiled and in which nothing may be missing.
-pub(crate) fn is_ci() -> bool {
-    std::env::var("CI").is_ok_and(|ci| ci == "true")
-}
-
-/// In CI, the variables that run Clippy as part of the test build, which saves a pass over the code. Elsewhere there are
-/// none, because Cargo would compile the workspace once with them and once for commands from a shell.
-pub(crate) fn clippy_env() -> Vec<(&'static str, &'static str)> {
-    if is_ci() { vec![("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")] } else { Vec::new() }
-}
-
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long processes get to exit after SIGTERM, and again after SIGKILL.
 const KILL_GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -63,17 +52,38 @@ pub(crate) fn remove_package_variables(command: &mut Command) {
 }
 
 /// Returns the exit status, or `None` if the child timed out and was killed.
-pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitStatus>, String> {
-    let deadline = Instant::now() + timeout;
+pub(crate) fn wait(child: Child, timeout: Duration) -> Result<Option<ExitStatus>, String> {
+    wait_with_cpu_time(child, timeout).map(|(status, _)| status)
+}
+
+/// Like [`wait`], and also returns the CPU time of the child and of the descendants that it has waited for.
+pub(crate) fn wait_with_cpu_time(
+    mut child: Child,
+    timeout: Duration,
+) -> Result<(Option<ExitStatus>, Duration), String> {
+    let started = Instant::now();
     loop {
+        // The figure disappears when the child is reaped.
+        let cpu_time = cpu_time(child.id()).unwrap_or_default();
         match child.try_wait().map_err(|e| e.to_string())? {
-            Some(status) => return Ok(Some(status)),
-            None if Instant::now() < deadline => sleep(POLL_INTERVAL),
-            None => break,
+            Some(status) => return Ok((Some(status), cpu_time)),
+            // Most tests end within milliseconds.
+            None if started.elapsed() < timeout => {
+                sleep((started.elapsed() / 4).clamp(Duration::from_millis(1), POLL_INTERVAL));
+            }
+            None => {
+                kill_tree(&mut child);
+                return Ok((None, cpu_time));
+            }
         }
     }
-    kill_tree(&mut child);
-    Ok(None)
+}
+
+/// The sum of `utime`, `stime`, `cutime` and `cstime` in proc_pid_stat(5), which count hundredths of a second.
+fn cpu_time(pid: u32) -> Option<Duration> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
+    Some(Duration::from_millis(10 * fields.filter_map(|ticks| ticks.parse::<u64>().ok()).sum::<u64>()))
 }
 
 /// Kills a process and its descendants, which are found through `/proc`, and waits until they have exited, so that their
@@ -112,8 +122,9 @@ fn is_running(pid: &u32) -> bool {
 }
 
 fn signal(pids: &[u32], name: &str) {
-    let mut kill = Command::new("kill");
-    kill.arg(format!("-{name}")).args(pids.iter().map(u32::to_string)).stderr(Stdio::null());
+    // The shell's own command, because a minimal system has no program `kill`.
+    let mut kill = Command::new("sh");
+    kill.args(["-c", r#"kill -s "$0" "$@""#, name]).args(pids.iter().map(u32::to_string)).stderr(Stdio::null());
     let _ = kill.status();
 }
 

@@ -23,13 +23,17 @@ pub enum Missing {
 }
 
 impl Missing {
-    /// Why CI may lack this. Anything else fails the test there.
-    fn reason_in_ci(self) -> Option<&'static str> {
+    /// Whether a run of `cargo xtask test` may lack this. `run` is `default` or `full`.
+    fn is_allowed_in(self, run: &str) -> bool {
         match self {
-            Missing::Program | Missing::Permission | Missing::FileSystem | Missing::Simulation => None,
-            Missing::Image => Some("the checks `image` and `image-arm` run these tests"),
-            Missing::Root => Some("hosted runners are not root"),
-            Missing::Cgroup => Some("a CI container may have a read-only cgroup tree"),
+            // The tests that need these belong to checks of `--full`, in xtask/src/test/rust_tests.txt.
+            Missing::Program | Missing::Permission => false,
+            // A user cannot install these.
+            Missing::FileSystem | Missing::Simulation => run != "full",
+            // Each check of the image runs the tests of one architecture.
+            Missing::Image => true,
+            // Hosted runners are not root, and a container may have a read-only cgroup tree.
+            Missing::Root | Missing::Cgroup => true,
         }
     }
 }
@@ -37,10 +41,11 @@ impl Missing {
 /// Marks the current test as skipped, in whole or in part. `cargo xtask test` counts and lists such tests.
 ///
 /// # Panics
-/// In CI, unless it may lack this.
+/// Under `cargo xtask test`, unless that run may lack this.
 pub fn skip(missing: Missing, details: impl Display) {
-    let is_ci = std::env::var("CI").is_ok_and(|ci| ci == "true" || ci == "1");
-    assert!(!is_ci || missing.reason_in_ci().is_some(), "CI must run this test: {details}");
+    if let Ok(run) = std::env::var("OTTLA_TEST_RUN") {
+        assert!(missing.is_allowed_in(&run), "a {run} run must not skip this test: {details}");
+    }
     let line = format!("\nSKIPPED {}: {details}\n", std::thread::current().name().unwrap_or("a test"));
     // Unlike `eprintln!`, this is not captured.
     std::io::stderr().write_all(line.as_bytes()).unwrap();

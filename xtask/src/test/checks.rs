@@ -1,8 +1,7 @@
 //! Defines the checks: a table of workspace checks, plus one for each script that declares its own requirements
 //! (`k8s/run` and the `run` scripts under `tests/clients` and `tests/schemas`).
 
-use super::nextest;
-use crate::process::{clippy_env, is_ci, is_installed};
+use super::rust_tests::COMMAND as RUST_TESTS;
 use crate::{image, paths};
 use std::fs;
 use std::path::Path;
@@ -10,8 +9,9 @@ use std::time::Duration;
 
 /// The name of the check that builds the broker for the client test suites.
 pub(crate) const BUILD: &str = "build";
-/// The name of the check that compiles all tests. In CI it also lints them.
+/// The name of the check that compiles all tests.
 const COMPILE: &str = "compile";
+const CLIPPY: &str = "clippy";
 
 /// Determines which checks may run concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +37,10 @@ pub(crate) enum Lane {
 enum Schedule {
     /// Every run, including `--quick`.
     Quick,
-    /// Every run except `--quick`.
+    /// Every run except `--quick`. Such a check needs only Rust, a C compiler and git, and no privileges.
     Default,
+    /// Only with `--full` or `--long`, for the given reason.
+    Full(&'static str),
     /// Only with `--long`, for the given reason.
     Long(&'static str),
 }
@@ -58,8 +60,10 @@ pub(crate) struct Check {
     /// Whether this is a script that declares its own requirements, as opposed to a Cargo command.
     pub(crate) is_script: bool,
     pub(crate) lane: Lane,
-    /// Why the check runs only with `--long`.
-    pub(crate) long_only_reason: Option<String>,
+    /// The smallest run that includes the check.
+    pub(crate) tier: Tier,
+    /// Why the default run leaves it out.
+    pub(crate) reason: String,
 }
 
 impl Check {
@@ -67,8 +71,8 @@ impl Check {
         self.lane == Lane::Client
     }
 
-    pub(crate) fn uses_nextest(&self) -> bool {
-        self.command.iter().any(|word| word == nextest::PLACEHOLDER)
+    pub(crate) fn runs_rust_tests(&self) -> bool {
+        self.command.iter().any(|word| word == RUST_TESTS)
     }
 }
 
@@ -102,7 +106,7 @@ const CHECKS: &[CheckSpec] = &[
         schedule: Schedule::Quick,
     },
     CheckSpec {
-        name: "clippy",
+        name: CLIPPY,
         command: &["cargo", "clippy", "--locked", "--workspace", "--all-targets", "--", "-Dwarnings"],
         needs: &["clippy-driver"],
         budget_s: 720,
@@ -111,15 +115,15 @@ const CHECKS: &[CheckSpec] = &[
     },
     CheckSpec {
         name: COMPILE,
-        command: &["cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--all-targets", "--no-run"],
+        command: &["cargo", "test", "--locked", "--workspace", "--no-run", "--lib", "--bins", "--test=*"],
         needs: &[],
-        budget_s: 720,
+        budget_s: 900,
         lane: Lane::Compile,
         schedule: Schedule::Default,
     },
     CheckSpec {
         name: "unit",
-        command: &["nextest", "--workspace", "--lib", "--bins"],
+        command: &[RUST_TESTS, "--workspace", "--lib", "--bins"],
         needs: &[],
         budget_s: 480,
         lane: Lane::Compile,
@@ -131,7 +135,7 @@ const CHECKS: &[CheckSpec] = &[
         needs: &["mvn", "jar"],
         budget_s: 180,
         lane: Lane::Background,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("downloads Apache Kafka"),
     },
     CheckSpec {
         name: "alerts",
@@ -139,7 +143,7 @@ const CHECKS: &[CheckSpec] = &[
         needs: &["dpkg-deb"],
         budget_s: 60,
         lane: Lane::Background,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("downloads promtool"),
     },
     CheckSpec {
         name: "deny",
@@ -147,51 +151,75 @@ const CHECKS: &[CheckSpec] = &[
         needs: &["git"],
         budget_s: 300,
         lane: Lane::Background,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("installs cargo-deny"),
     },
     CheckSpec {
         name: "integration",
-        command: &["nextest", "--workspace", "--test=*"],
-        needs: &["java"],
+        command: &[RUST_TESTS, "--workspace", "--tests"],
+        needs: &[],
         budget_s: 900,
         lane: Lane::Shared,
         schedule: Schedule::Default,
     },
     CheckSpec {
+        name: "os-faults",
+        command: &[RUST_TESTS, "--workspace", "--tests"],
+        needs: &["strace", "unshare", "nsenter", "ip"],
+        budget_s: 480,
+        lane: Lane::Shared,
+        schedule: Schedule::Full("injects faults with strace, mounts and network namespaces"),
+    },
+    CheckSpec {
+        name: "oracles",
+        command: &[RUST_TESTS, "--workspace", "--tests"],
+        needs: &["java", "mvn"],
+        budget_s: 480,
+        lane: Lane::Shared,
+        schedule: Schedule::Full("compares with Apache Kafka and its tools"),
+    },
+    CheckSpec {
         name: "undisturbed",
-        command: &["nextest", "--workspace", "--test=*"],
+        command: &[RUST_TESTS, "--workspace", "--test=cluster"],
+        needs: &[],
+        budget_s: 60,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Default,
+    },
+    CheckSpec {
+        name: "kills",
+        command: &[RUST_TESTS, "--workspace", "--test=crash"],
         needs: &[],
         budget_s: 120,
         lane: Lane::Exclusive,
         schedule: Schedule::Default,
     },
-    // `weed` is not in `needs`, because that would fail CI where it cannot be installed. The script reports a skip.
+    CheckSpec {
+        name: "slow-disk",
+        command: &[RUST_TESTS, "--workspace", "--test=stalled_fsync", "--test=system"],
+        needs: &["strace"],
+        budget_s: 60,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Full("delays flushes with strace"),
+    },
     CheckSpec {
         name: "seaweedfs",
-        command: &[
-            "tests/clients/seaweedfs/with-store",
-            "nextest",
-            "--workspace",
-            "--test=backup",
-            "--test=stores",
-            "--run-ignored=only",
-        ],
-        needs: &["curl", "python3"],
+        command: &["tests/clients/seaweedfs/with-store", RUST_TESTS, "--workspace", "--test=backup", "--test=stores"],
+        needs: &["weed", "curl", "python3"],
         budget_s: 240,
         lane: Lane::Shared,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("uses a real object store"),
     },
     CheckSpec {
         name: "doc",
         command: &["cargo", "test", "--locked", "--workspace", "--doc"],
         needs: &[],
-        budget_s: 60,
+        budget_s: 120,
         lane: Lane::Shared,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("runs rustdoc on every crate, although few comments have examples"),
     },
     CheckSpec {
         name: "simulation",
-        command: &["nextest", "--workspace", "--test=seeds", "--run-ignored=only", "--success-output=final"],
+        command: &[RUST_TESTS, "--workspace", "--test=seeds"],
         needs: &[],
         budget_s: 600,
         lane: Lane::LowPriority,
@@ -200,16 +228,6 @@ const CHECKS: &[CheckSpec] = &[
     CheckSpec {
         name: "quorum",
         command: &["cargo", "xtask", "simulate", "quorum"],
-        needs: &[],
-        budget_s: 1200,
-        lane: Lane::LowPriority,
-        schedule: Schedule::Default,
-    },
-    // Builds the benchmark for the performance check `gate` separately. `gate` runs alone, so compiling as part of it
-    // would hold up the other checks that run alone.
-    CheckSpec {
-        name: "gate-build",
-        command: &["cargo", "xtask", "gate", "--build-only"],
         needs: &[],
         budget_s: 600,
         lane: Lane::LowPriority,
@@ -221,17 +239,25 @@ const CHECKS: &[CheckSpec] = &[
         needs: &["musl-gcc", "apt-get", "podman", "runc"],
         budget_s: 240,
         lane: Lane::Exclusive,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("runs the shipped image in containers"),
     },
     // This check compares the broker's per-request cost with that of a baseline server. Allocation counts are checked
     // by the integration tests.
     CheckSpec {
         name: "gate",
         command: &["cargo", "xtask", "gate"],
-        needs: &[],
+        needs: &["musl-gcc"],
         budget_s: 240,
         lane: Lane::Exclusive,
-        schedule: Schedule::Default,
+        schedule: Schedule::Full("measures the shipped binary"),
+    },
+    CheckSpec {
+        name: "fresh-clone",
+        command: &["tests/fresh-clone/run"],
+        needs: &["git", "taskset"],
+        budget_s: 1200,
+        lane: Lane::Exclusive,
+        schedule: Schedule::Long("compiles everything again, as the README's first command does on a small machine"),
     },
     CheckSpec {
         name: "mutants",
@@ -279,7 +305,7 @@ const CHECKS: &[CheckSpec] = &[
         needs: &[],
         budget_s: 1500,
         lane: Lane::Exclusive,
-        schedule: Schedule::Long("twelve times the seeds of a default run"),
+        schedule: Schedule::Long("ten times the seeds of a default run"),
     },
     CheckSpec {
         name: "storm",
@@ -295,53 +321,58 @@ const CHECKS: &[CheckSpec] = &[
         needs: &["git"],
         budget_s: 1500,
         lane: Lane::Exclusive,
-        schedule: Schedule::Long(
-            "builds two releases from the git history, each of which takes as long as building this one",
-        ),
+        schedule: Schedule::Long("builds the previous release from the git history"),
     },
 ];
 
-/// Selects the set of checks to run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Selects the set of checks to run. Each tier includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tier {
     Quick,
-    #[default]
+    /// The default run.
     Standard,
+    /// Also includes what needs other tools, privileges or the shipped binary.
+    Full,
     /// Also includes the slow checks.
     Long,
 }
 
-/// Returns the checks to run, in order. A non-empty `wanted` selects checks by a prefix of their name or its last
-/// component, and slow ones by the whole of either. Selecting a client suite also selects the build.
+/// Returns the checks to run, in order. A non-empty `wanted` selects checks of any tier by a prefix of their name or its
+/// last component, and slow ones by the whole of either. Selecting a client suite also selects the build.
 pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String> {
-    let is_due = |schedule: Schedule| match schedule {
-        Schedule::Quick => true,
-        Schedule::Default => tier != Tier::Quick,
-        Schedule::Long(_) => tier == Tier::Long || !wanted.is_empty(),
+    let broker = broker(tier >= Tier::Full);
+    let mut checks: Vec<Check> = CHECKS.iter().map(from_spec).collect();
+    checks.push(Check { lane: Lane::Background, ..from_script("k8s".to_owned(), &paths::root().join("k8s/run"))? });
+    checks.extend(scripts("schemas", Lane::Shared)?);
+    checks.push(broker.build.clone());
+    checks.extend(clients(&broker)?);
+    checks.push(limits(&broker));
+    // The benchmarks and examples have no tests, so only a full run spends time on compiling them.
+    for check in checks.iter_mut().filter(|check| check.name == COMPILE && tier >= Tier::Full) {
+        check.command.extend(["--benches", "--examples"].map(str::to_owned));
+    }
+    let is_wanted = |check: &Check| match check.tier {
+        _ if wanted.is_empty() => check.tier <= tier,
+        Tier::Long if tier != Tier::Long => wanted.iter().any(|word| Path::new(&check.name).ends_with(word)),
+        _ => wanted.iter().any(|word| matches_name(&check.name, word)),
     };
-    let broker = broker(is_ci() || wanted.is_empty());
-    let mut checks: Vec<Check> = CHECKS.iter().filter(|spec| is_due(spec.schedule)).map(from_spec).collect();
-    if is_ci() && tier != Tier::Quick && wanted.is_empty() {
-        checks.retain(|check| check.name != "clippy");
-    }
-    if tier != Tier::Quick {
-        checks.push(Check { lane: Lane::Background, ..from_script("k8s".to_owned(), &paths::root().join("k8s/run"))? });
-        checks.extend(scripts("schemas")?);
-        checks.push(broker.build.clone());
-        let clients = clients(&broker)?;
-        let is_due = |check: &Check| check.long_only_reason.is_none() || tier == Tier::Long || !wanted.is_empty();
-        checks.extend(clients.into_iter().filter(is_due));
-        checks.push(limits(&broker));
-    }
-    if !wanted.is_empty() {
-        let is_wanted = |check: &Check| match check.long_only_reason {
-            Some(_) if tier != Tier::Long => wanted.iter().any(|word| Path::new(&check.name).ends_with(word)),
-            _ => wanted.iter().any(|word| matches_name(&check.name, word)),
-        };
-        let any_client = checks.iter().any(|check| check.is_client() && is_wanted(check));
-        checks.retain(|check| is_wanted(check) || (any_client && check.name == BUILD));
-    }
+    let any_client = checks.iter().any(|check| check.is_client() && is_wanted(check));
+    checks.retain(|check| is_wanted(check) || (any_client && check.name == BUILD));
     Ok(checks)
+}
+
+/// Makes the compilation of the tests cheaper, and lets it lint them in place of a separate check. This is only for a first
+/// build, because Cargo would skip, and so not lint, what is already compiled.
+pub(crate) fn lint_while_compiling(checks: &mut Vec<Check>) {
+    let Some(compile) = checks.iter_mut().find(|check| check.name == COMPILE) else { return };
+    let wrapper = paths::root().join("xtask/first-build-rustc").display().to_string();
+    compile.env.push(("RUSTC_WRAPPER".to_owned(), wrapper));
+    compile.needs.push("clippy-driver".to_owned());
+    checks.retain(|check| check.name != CLIPPY);
+}
+
+pub(crate) fn is_in_default_run(name: &str) -> bool {
+    CHECKS.iter().any(|spec| spec.name == name && matches!(spec.schedule, Schedule::Quick | Schedule::Default))
 }
 
 /// The broker binary for the client suites, and the check that builds it.
@@ -350,38 +381,29 @@ struct BrokerBinary {
     build: Check,
 }
 
-/// Chooses the broker binary for the client suites. A full run tests the one built for the container image, or a
-/// `cargo build --release` if the musl toolchain is missing. Selected suites get the development binary, which the other
-/// tests use too, so that an edit costs no optimized build.
+/// Chooses the broker binary for the client suites. A full run tests the shipped one, and builds the benchmark of `gate`
+/// from the same libraries. Otherwise they get the development binary, so that an edit costs no optimized build.
 fn broker(is_full_run: bool) -> BrokerBinary {
-    let (program, command) = if !is_full_run {
-        (paths::target().join("debug/ottla"), &["cargo", "build-dev", "--locked"][..])
-    } else if is_installed("musl-gcc") {
-        (image::program(), &["cargo", "xtask", "image", "program"][..])
+    let (program, command, needs) = if is_full_run {
+        (image::program(), &["cargo", "xtask", "gate", "--build-only"][..], &["musl-gcc"][..])
     } else {
-        (paths::target().join("release/ottla"), &["cargo", "build", "--locked", "--release", "--bin", "ottla"][..])
+        (paths::target().join("debug/ottla"), &["cargo", "build-dev", "--locked"][..], &[][..])
     };
-    let spec = CheckSpec {
-        name: BUILD,
-        command,
-        needs: &[],
-        budget_s: 1200,
-        lane: Lane::LowPriority,
-        schedule: Schedule::Default,
-    };
+    let schedule = Schedule::Full("builds the shipped binary");
+    let spec = CheckSpec { name: BUILD, command, needs, budget_s: 1500, lane: Lane::LowPriority, schedule };
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
 }
 
 /// The tests of the memory limit, which depends on how the binary is built. They run on the client suites' binary.
 fn limits(broker: &BrokerBinary) -> Check {
-    // Cargo sets this variable itself, so only a runner can replace it.
-    let runner = format!("target.'cfg(all())'.runner=['env','CARGO_BIN_EXE_ottla={}']", broker.program);
-    Check { lane: Lane::Client, ..rust_tests("limits", &["--config", &runner, "--workspace", "--test=limits"]) }
+    let mut check = rust_tests("limits", &["--workspace", "--test=limits"]);
+    check.env.push(("CARGO_BIN_EXE_ottla".to_owned(), broker.program.clone()));
+    Check { lane: Lane::Client, tier: Tier::Full, reason: "measures the shipped binary's memory".to_owned(), ..check }
 }
 
 /// A check that runs the tests of the targets in `selection`.
 pub(crate) fn rust_tests(name: &'static str, selection: &[&str]) -> Check {
-    let command = &[nextest::PLACEHOLDER];
+    let command = &[RUST_TESTS];
     let spec = CheckSpec { name, command, needs: &[], budget_s: 900, lane: Lane::Shared, schedule: Schedule::Default };
     let mut check = from_spec(&spec);
     check.command.extend(selection.iter().map(|&word| word.to_owned()));
@@ -393,50 +415,45 @@ fn matches_name(name: &str, word: &str) -> bool {
 }
 
 fn from_spec(spec: &CheckSpec) -> Check {
-    let schemas = paths::target().join("oracle/schemas").display().to_string();
-    let expand = |word| if word == nextest::PLACEHOLDER { nextest::command(spec.name).to_vec() } else { vec![word] };
-    let runs_tests = spec.command.contains(&nextest::PLACEHOLDER) || spec.command.starts_with(&["cargo", "test"]);
-    let is_linted = runs_tests || spec.command.ends_with(&["simulate", "quorum"]);
-    let linted = if is_linted { clippy_env() } else { Vec::new() };
-    // The tests' JVMs are short-lived, so turn off their optimizing compiler: it would cost more CPU time than it
-    // saves.
-    let env = [("OTTLA_SCHEMAS", schemas.as_str()), ("ORACLE_JVM", "-XX:TieredStopAtLevel=1")];
-    let env = env.into_iter().chain(linted);
+    let expand = |word| if word == RUST_TESTS { vec!["cargo", "xtask", word, spec.name] } else { vec![word] };
+    let (tier, reason) = match spec.schedule {
+        Schedule::Quick => (Tier::Quick, ""),
+        Schedule::Default => (Tier::Standard, ""),
+        Schedule::Full(reason) => (Tier::Full, reason),
+        Schedule::Long(reason) => (Tier::Long, reason),
+    };
     Check {
         name: spec.name.to_owned(),
         command: spec.command.iter().copied().flat_map(expand).map(str::to_owned).collect(),
-        env: env.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        // The tests' JVMs are short-lived, so their optimizing compiler would cost more CPU time than it saves.
+        env: vec![("ORACLE_JVM".to_owned(), "-XX:TieredStopAtLevel=1".to_owned())],
         needs: spec.needs.iter().map(|&program| program.to_owned()).collect(),
         budget: Duration::from_secs(spec.budget_s),
         timeout: Duration::from_secs(spec.budget_s) * TIMEOUT_BUDGET_FACTOR,
         is_script: false,
         lane: spec.lane,
-        long_only_reason: match spec.schedule {
-            Schedule::Long(reason) => Some(reason.to_owned()),
-            Schedule::Quick | Schedule::Default => None,
-        },
+        tier,
+        reason: reason.to_owned(),
     }
 }
 
 /// The client suites, which need the broker binary.
 fn clients(broker: &BrokerBinary) -> Result<Vec<Check>, String> {
     let env = [("OTTLA_BIN".to_owned(), broker.program.clone())];
-    let found = scripts("clients")?;
-    Ok(found.into_iter().map(|check| Check { env: env.to_vec(), lane: Lane::Client, ..check }).collect())
+    let found = scripts("clients", Lane::Client)?;
+    Ok(found.into_iter().map(|check| Check { env: env.to_vec(), ..check }).collect())
 }
 
 /// Returns one check for each `tests/<group>/<name>/run`, longest first so that no long check runs alone at the end.
-fn scripts(group: &str) -> Result<Vec<Check>, String> {
+fn scripts(group: &str, lane: Lane) -> Result<Vec<Check>, String> {
     let dir = paths::root().join("tests").join(group);
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
-    // Use the same environment as earlier builds, so that a script that calls Cargo reuses their artifacts.
-    let env: Vec<_> = clippy_env().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     let mut found = Vec::new();
     for folder in fs::read_dir(&dir).map_err(failed)?.flatten() {
         let script = folder.path().join("run");
         if script.is_file() {
             let name = format!("{group}/{}", folder.file_name().to_string_lossy());
-            found.push(Check { env: env.clone(), lane: Lane::Shared, ..from_script(name, &script)? });
+            found.push(Check { lane, ..from_script(name, &script)? });
         }
     }
     found.sort_by_key(|check| (std::cmp::Reverse(check.budget), check.name.clone()));
@@ -444,11 +461,12 @@ fn scripts(group: &str) -> Result<Vec<Check>, String> {
 }
 
 /// Creates a check from a script's header. Lines 2 and 3 declare its requirements and time budget: `# needs: go git`
-/// and `# budget: 120`. An optional fourth line restricts it to `--long`: `# long: it takes an hour`.
+/// and `# budget: 120`. It runs with `--full`, unless a fourth line restricts it to `--long`: `# long: it takes an hour`.
 fn from_script(name: String, script: &Path) -> Result<Check, String> {
     let text = fs::read_to_string(script).map_err(|e| format!("{}: {e}", script.display()))?;
     let header = |key: &str| text.lines().take(5).find_map(|line| line.strip_prefix("# ")?.strip_prefix(key));
-    let needs = header("needs:").unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+    let tools = header("needs:").unwrap_or_default();
+    let needs = tools.split_whitespace().map(str::to_owned).collect();
     let budget_s = header("budget:").and_then(|seconds| seconds.trim().parse().ok());
     let budget_s = budget_s.ok_or_else(|| format!("{}: no line \"# budget: SECONDS\"", script.display()))?;
     let budget = Duration::from_secs(budget_s);
@@ -461,7 +479,8 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
         timeout: budget * TIMEOUT_BUDGET_FACTOR,
         is_script: true,
         lane: Lane::Exclusive,
-        long_only_reason: header("long:").map(|reason| reason.trim().to_owned()),
+        tier: if header("long:").is_some() { Tier::Long } else { Tier::Full },
+        reason: header("long:").map_or_else(|| format!("needs{tools}"), |reason| reason.trim().to_owned()),
     })
 }
 
@@ -469,16 +488,28 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
 mod tests {
     use super::*;
 
-    /// A filter that matches nothing is no error, so a renamed test would silently lose its place in a check.
+    /// A row with a misspelt check would keep its tests from running anywhere.
     #[test]
-    fn tests_that_the_profiles_name_exist() {
-        let root = paths::root();
-        let files = paths::source_files(&root).expect("the repository's files");
-        let tests = files.iter().filter(|file| file.starts_with("tests/") && file.ends_with(".rs"));
-        let source: String = tests.filter_map(|file| fs::read_to_string(root.join(file)).ok()).collect();
-        let profiles = fs::read_to_string(root.join(".config/nextest.toml")).expect("the profiles");
-        for (name, _) in profiles.split(" test(").skip(1).filter_map(|rest| rest.split_once(')')) {
-            assert!(source.contains(&format!("fn {name}")), "no test is called {name}");
+    fn every_check_that_owns_rust_tests_is_in_a_full_run() {
+        let checks = checks(Tier::Full, &[]).expect("the check table loads");
+        for (owner, _) in crate::test::rust_tests::owners() {
+            assert!(checks.iter().any(|check| check.name == owner), "no check is named {owner}");
+        }
+    }
+
+    #[test]
+    fn default_run_needs_only_rust_and_git() {
+        for check in checks(Tier::Standard, &[]).expect("the check table loads") {
+            let is_basic = |tool: &String| ["git", "rustfmt", "clippy-driver"].contains(&tool.as_str());
+            assert!(check.needs.iter().all(is_basic) && check.command[0] == "cargo", "{}", check.name);
+        }
+    }
+
+    #[test]
+    fn contributing_names_every_check_except_the_scripts() {
+        let text = fs::read_to_string(paths::root().join("CONTRIBUTING.md")).expect("CONTRIBUTING.md");
+        for check in checks(Tier::Long, &[]).expect("the check table loads").iter().filter(|check| !check.is_script) {
+            assert!(text.contains(&format!("`{}`", check.name)), "CONTRIBUTING.md does not mention {}", check.name);
         }
     }
 
@@ -492,7 +523,7 @@ mod tests {
     #[test]
     fn every_run_script_declares_a_budget() {
         for group in ["clients", "schemas"] {
-            assert!(!scripts(group).expect("every run script has a header").is_empty());
+            assert!(!scripts(group, Lane::Shared).expect("every run script has a header").is_empty());
         }
     }
 
@@ -502,9 +533,10 @@ mod tests {
             let wanted: Vec<String> = wanted.iter().map(|&word| word.to_owned()).collect();
             checks(tier, &wanted).expect("the check table loads").into_iter().map(|check| check.name).collect()
         };
-        assert!(!names(Tier::Standard, &[]).contains(&"mutants".to_owned()));
+        assert!(!names(Tier::Full, &[]).contains(&"mutants".to_owned()));
         assert!(names(Tier::Long, &[]).contains(&"mutants".to_owned()));
-        assert!(!names(Tier::Standard, &[]).contains(&"clients/three".to_owned()));
+        assert!(names(Tier::Full, &[]).contains(&"clients/kcat".to_owned()));
+        assert!(!names(Tier::Full, &[]).contains(&"clients/three".to_owned()));
         assert!(names(Tier::Long, &[]).contains(&"clients/three".to_owned()));
         assert_eq!(names(Tier::Standard, &["mutants"]), ["mutants"]);
         assert_eq!(names(Tier::Standard, &["quorum"]), ["quorum"]);

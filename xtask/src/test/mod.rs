@@ -1,27 +1,30 @@
-//! `cargo xtask test`: runs all checks required for a change.
+//! `cargo xtask test`: runs the checks. The default run needs only Rust, a C compiler and git, and CI adds `--full`.
 //!
 //! The tests are compiled first, in parallel with checks that only download or wait. The integration tests and the
-//! client suites then run two at a time, while the release build and the simulation use the CPU time that they leave.
+//! client suites then run side by side, while the shipped build and the simulation use the CPU time that they leave.
 //! Timing-sensitive checks run last, alone.
 //!
 //! Output goes to `target/test-logs`. The terminal shows one line per check, a summary with the slowest items, and the
 //! log tail and reproduction command of each failure. Timeouts and listed third-party suites get one retry
-//! (`retry.rs`). Slow checks run only with `--long` (`checks.rs` gives the reasons).
+//! (`retry.rs`). `checks.rs` says which checks need `--full` or `--long`, and why.
 
 mod changed;
 mod checks;
-mod nextest;
+mod machine;
 mod retry;
 mod runner;
+pub(crate) mod rust_tests;
 mod summary;
 
 use crate::paths;
+use crate::process::is_installed;
 use checks::{Check, Lane, Tier};
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
 use std::sync::{Mutex, OnceLock};
+use std::thread::ScopedJoinHandle;
 use std::time::Instant;
-use summary::{CheckResult, Verdict};
+use summary::CheckResult;
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut tier = Tier::Standard;
@@ -31,6 +34,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     for arg in args {
         match arg.as_str() {
             "--quick" => tier = Tier::Quick,
+            "--full" => tier = tier.max(Tier::Full),
             "--long" => tier = Tier::Long,
             "--list" => list = true,
             "--changed" => changed_since = Some("HEAD"),
@@ -39,11 +43,11 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
             name => wanted.push(name.to_owned()),
         }
     }
-    let checks = match changed_since {
+    let mut checks = match changed_since {
         Some(_) if tier != Tier::Standard || !wanted.is_empty() => {
             return Err("test: --changed selects the checks by itself".to_owned());
         }
-        Some(base) => changed::checks(base)?,
+        Some(base) => without_missing_tools(changed::checks(base)?),
         None => checks::checks(if list { Tier::Long } else { tier }, &wanted)?,
     };
     if list {
@@ -53,7 +57,16 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if checks.is_empty() {
         return Err(format!("test: no check name starts with {}", wanted.join(" or ")));
     }
-    let logs = paths::target().join("test-logs");
+    let mut variables = machine::variables()?;
+    if changed_since.is_none() {
+        // `tests/support/src/skips.rs` reads this.
+        variables.push(("OTTLA_TEST_RUN".to_owned(), if tier >= Tier::Full { "full" } else { "default" }.to_owned()));
+    }
+    checks.iter_mut().for_each(|check| check.env.extend(variables.clone()));
+    if machine::is_first_build()? {
+        checks::lint_while_compiling(&mut checks);
+    }
+    let logs = paths::test_logs();
     std::fs::create_dir_all(&logs).map_err(|e| format!("{}: {e}", logs.display()))?;
 
     let started = Instant::now();
@@ -62,29 +75,50 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     results.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), in_lane(Lane::LowPriority)));
     results.extend(in_lane(Lane::Exclusive).into_iter().map(run_one));
     retry::run(&checks, &mut results);
-    summary::print(&results, started.elapsed())
+    let outcome = summary::print(&results, started.elapsed());
+    if tier == Tier::Standard && wanted.is_empty() && changed_since.is_none() {
+        println!(
+            "\n--full adds other languages' clients, Apache Kafka, injected system faults, the shipped binary and the image."
+        );
+    }
+    outcome
+}
+
+fn without_missing_tools(mut checks: Vec<Check>) -> Vec<Check> {
+    checks.retain(|check| {
+        let missing = check.needs.iter().find(|program| !is_installed(program));
+        missing.inspect(|program| println!("{:<28} left out, because {program} is not installed", check.name)).is_none()
+    });
+    checks
 }
 
 fn print_list(checks: &[Check]) {
-    for check in checks {
-        match &check.long_only_reason {
-            Some(reason) => println!("{:<28} --long: {reason}", check.name),
-            None => println!("{}", check.name),
+    let mut checks: Vec<&Check> = checks.iter().collect();
+    checks.sort_by_key(|check| check.tier);
+    for Check { name, tier, reason, .. } in checks {
+        match tier {
+            Tier::Quick => println!("{name:<30} default, and --quick"),
+            Tier::Standard => println!("{name:<30} default"),
+            Tier::Full => println!("{name:<30} --full: {reason}"),
+            Tier::Long => println!("{name:<30} --long: {reason}"),
         }
     }
+}
+
+fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Runs several lists of checks (lanes) concurrently. The checks within one list run sequentially.
 fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult> {
     std::thread::scope(|scope| {
         let lanes = lanes.map(|lane| scope.spawn(|| lane.into_iter().map(run_one).collect::<Vec<_>>()));
-        lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()
+        lanes.into_iter().flat_map(join).collect()
     })
 }
 
 /// Runs the `shared` checks and the client suites, at most two at a time, because more cause timeouts on a small
-/// machine. The build that the client suites need runs alongside the `shared` checks. The other `low_priority` checks
-/// start after those, and so use the core that the build's last crate leaves idle.
+/// machine. The `low_priority` checks run alongside, starting with the build that the client suites need.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Check>) -> Vec<CheckResult> {
     let (build, low_priority): (Vec<_>, Vec<_>) =
         low_priority.into_iter().partition(|check| check.name == checks::BUILD);
@@ -99,16 +133,15 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Chec
     };
     std::thread::scope(|scope| {
         let built = scope.spawn(|| {
-            let results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
-            let has_failed = |result: &CheckResult| matches!(result.verdict, Verdict::Failed | Verdict::Killed);
-            build_failed.get_or_init(|| results.iter().any(has_failed));
+            let mut results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
+            build_failed.get_or_init(|| results.iter().any(CheckResult::is_failure));
+            results.extend(low_priority.into_iter().map(run_one));
             results
         });
         let first_clients = scope.spawn(|| run_clients().collect());
         let mut results: Vec<CheckResult> = shared.into_iter().map(run_one).collect();
         let lanes = [built, first_clients, scope.spawn(|| run_clients().collect())];
-        results.extend(low_priority.into_iter().map(run_one));
-        results.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_else(|panic| resume_unwind(panic))));
+        results.extend(lanes.into_iter().flat_map(join));
         results
     })
 }

@@ -6,8 +6,8 @@
 //! because its log may lack a failure. What passes on the retry is reported as flaky, and is not counted as passed.
 
 use super::checks::Check;
-use super::nextest::{self, TestCase};
 use super::runner;
+use super::rust_tests::{self, TestCase};
 use super::summary::{self, CheckResult, Counts, FIRST_ATTEMPT_LOG_SUFFIX, Verdict};
 use std::fs;
 
@@ -56,7 +56,7 @@ fn retry_check(check: &Check, log: &str, tests: &[TestCase]) -> Option<Check> {
         return (is_listed && !log.contains(PANIC)).then_some(retry);
     }
     let failed: Vec<_> = tests.iter().filter(|test| test.has_failed).collect();
-    retry.command.extend(nextest::selection(&failed));
+    retry.command.extend(rust_tests::selection(&failed));
     ((1..=TESTS_MAX).contains(&failed.len()) && failed.into_iter().all(has_only_timed_out)).then_some(retry)
 }
 
@@ -105,7 +105,7 @@ mod tests {
     fn only_the_timed_out_test_is_retried() {
         let passed = TestCase { name: "c".to_owned(), has_failed: false, ..failure("") };
         let retry = retry_check(&check("integration"), "", &[passed, failure(TIMEOUT)]).unwrap();
-        assert_eq!(retry.command.last().unwrap(), "binary_id(=ottla::cluster) & test(=a::b)");
+        assert_eq!(retry.command.last().unwrap(), "--only=ottla::cluster a::b");
     }
 
     #[test]

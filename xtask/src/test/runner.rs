@@ -1,7 +1,7 @@
 //! Runs one check with a timeout, logs its output and collects its results.
 
 use super::checks::{BUILD, Check, Lane};
-use super::nextest::{self, TestCase};
+use super::rust_tests::{self, TestCase};
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use crate::process::{is_installed, remove_package_variables, wait};
@@ -18,15 +18,13 @@ pub(super) fn run(check: &Check) -> CheckResult {
     if let Some(missing) = check.needs.iter().find(|program| !is_installed(program)) {
         return CheckResult::missing(&check.name, missing);
     }
-    let log = paths::target().join("test-logs").join(format!("{}.log", check.name.replace('/', "-")));
-    let _ = fs::remove_file(nextest::report_path(&check.name));
+    let log = paths::test_logs().join(format!("{}.log", check.name.replace('/', "-")));
+    let _ = fs::remove_file(rust_tests::report_path(&check.name));
     let started = Instant::now();
     let exit_status = spawn(check, &log).and_then(|child| wait(child, check.timeout));
     let elapsed = started.elapsed();
     let text = fs::read(&log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    // A wrapper that skips its command prints a result line instead.
-    let has_report = check.uses_nextest() && !text.lines().any(|line| line.starts_with(RESULT));
-    let report = if has_report { nextest::read_report(&check.name) } else { Ok(Vec::new()) };
+    let report = if check.runs_rust_tests() { rust_tests::read_report(&check.name) } else { Ok(Vec::new()) };
     let tests = report.as_deref().unwrap_or_default();
     let counts = counts(&text, tests);
     let (verdict, remark) = match (exit_status, &report) {
@@ -51,18 +49,17 @@ pub(super) fn run(check: &Check) -> CheckResult {
 fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
     let out = File::create(log).map_err(|e| format!("{}: {e}", log.display()))?;
     let err = out.try_clone().map_err(|e| format!("{}: {e}", log.display()))?;
-    let args_with_program: Vec<&str> = check.command.iter().map(String::as_str).collect();
-    let (program, args) = match &args_with_program[..] {
-        // Re-execute this binary directly, because Cargo would block on the build lock.
-        ["cargo", "xtask", args @ ..] => (current_exe()?, args),
-        [program, args @ ..] => (PathBuf::from(program), args),
-        [] => return Err("an empty command".to_owned()),
-    };
-    let mut command = Command::new(&program);
+    let mut words: Vec<PathBuf> = check.command.iter().map(PathBuf::from).collect();
+    // Re-execute this binary directly, because Cargo would block on the build lock.
+    if let Some(at) = check.command.windows(2).position(|pair| pair == ["cargo", "xtask"]) {
+        words.splice(at..at + 2, [current_exe()?]);
+    }
+    let (program, args) = words.split_first().ok_or("an empty command")?;
+    let mut command = Command::new(program);
     if check.lane == Lane::LowPriority {
         command = Command::new("nice");
         // The client suites wait for the build, so it goes before the others.
-        command.args(["-n", if check.name == BUILD { "14" } else { "19" }]).arg(&program);
+        command.args(["-n", if check.name == BUILD { "14" } else { "19" }]).arg(program);
     }
     command.args(args).envs(check.env.iter().map(|(key, value)| (key, value))).current_dir(paths::root());
     // Do not pass the C build flags that Cargo sets for this workspace on to scripts.
@@ -111,7 +108,7 @@ fn reproduce_command(check: &Check) -> String {
     if check.is_client() {
         return format!("cargo xtask test {}", check.name);
     }
-    let quoted = check.command.iter().map(|word| if word.contains('*') { format!("'{word}'") } else { word.clone() });
+    let quoted = check.command.iter().map(|word| if word.contains(' ') { format!("'{word}'") } else { word.clone() });
     quoted.collect::<Vec<_>>().join(" ")
 }
 

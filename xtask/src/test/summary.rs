@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::nextest::TestCase;
+use super::rust_tests::TestCase;
 
 /// File name suffix for the log of the first attempt of a retried check.
 pub(super) const FIRST_ATTEMPT_LOG_SUFFIX: &str = "first.log";
@@ -84,13 +84,9 @@ impl CheckResult {
         }
     }
 
-    /// In CI, a check that did not run counts as a failure, because every tool must be installed there.
+    /// A check that could not run counts as a failure.
     pub(super) fn is_failure(&self) -> bool {
-        match self.verdict {
-            Verdict::Passed | Verdict::Flaky => false,
-            Verdict::Failed | Verdict::Killed => true,
-            Verdict::Missing | Verdict::Skipped => crate::process::is_ci(),
-        }
+        !matches!(self.verdict, Verdict::Passed | Verdict::Flaky)
     }
 }
 
