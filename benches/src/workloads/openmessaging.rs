@@ -15,7 +15,8 @@ const EXAMPLE: &str = include_str!("../../workloads/1-topic-16-partitions-1kb.ya
 /// Loads a workload file. If given, `seconds` overrides its duration, with a warm-up of half that time.
 pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Benchmark, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-    let text = fs::read_to_string(path).map_err(|error| failed(&error))?;
+    let bytes = fs::read(path).map_err(|error| failed(&error))?;
+    let text = config_files::decode(&bytes).map_err(|reason| failed(&reason))?;
     let directory = path.parent().unwrap_or(Path::new("."));
     parse(&text, directory, seconds).map_err(|error| failed(&error))
 }

@@ -1,12 +1,13 @@
 //! Reads and writes PEM. The parser is lenient and ignores text around the blocks.
 
-use std::borrow::Cow;
-
 use super::legacy_pbe::encrypted_pem_to_der;
 use super::{DerKind, Keystore, KeystoreError, StoredKey, detect_der_kind, read as read_any};
 use crate::base64;
 
 const FORMAT: &str = "PEM file";
+const UNKNOWN_FORMAT: &str = "is not in PKCS12, JKS or PEM format";
+const UNKNOWN_FORMAT_REMEDY: &str =
+    "use a file that `keytool -list -keystore FILE` or `openssl x509 -in FILE` can read";
 
 struct PemBlock<'a> {
     label: &'a str,
@@ -17,8 +18,12 @@ struct PemBlock<'a> {
 }
 
 pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
+    // Any file in an unknown format arrives here, so it may not be meant as text.
+    let text = config_files::decode(bytes).map_err(|reason| {
+        KeystoreError::other(UNKNOWN_FORMAT, format!("{UNKNOWN_FORMAT_REMEDY}. If it is PEM, {reason}"))
+    })?;
     // Restore the hyphens of the BEGIN and END lines, which word processors replace with dashes.
-    let text = decode_text(bytes).replace('–', "-").replace('—', "--");
+    let text = text.replace('–', "-").replace('—', "--");
     let mut store = Keystore { format: FORMAT, ..Keystore::default() };
     let mut other_labels: Vec<String> = Vec::new();
     let mut rest = &text[..];
@@ -92,10 +97,7 @@ fn read_base64_store(text: &str, passwords: &[&str]) -> Result<Keystore, Keystor
     }
     match base64::decode_lenient(text) {
         Some(store) if matches!(store.first(), Some(0x30 | 0xfe)) => read_any(&store, passwords),
-        _ => Err(KeystoreError::other(
-            "is not in PKCS12, JKS or PEM format",
-            "use a file that `keytool -list -keystore FILE` or `openssl x509 -in FILE` can read",
-        )),
+        _ => Err(KeystoreError::other(UNKNOWN_FORMAT, UNKNOWN_FORMAT_REMEDY)),
     }
 }
 
@@ -136,21 +138,6 @@ fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<PemBlock<'
     // Skip the label of the END line.
     *rest = end.split_once('-').map_or("", |(_, rest)| rest);
     Ok(Some(PemBlock { label: label.trim(), body: body.trim_end_matches('-'), offset }))
-}
-
-/// Decodes UTF-8, or the UTF-16 that Windows tools write.
-fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
-    let from_utf16 = |bytes: &[u8], read: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| read(*pair)).collect();
-        Cow::Owned(String::from_utf16_lossy(&units))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
-        [first, 0, _, 0, ..] if *first != 0 => from_utf16(bytes, u16::from_le_bytes),
-        [0, first, 0, _, ..] if *first != 0 => from_utf16(bytes, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes),
-    }
 }
 
 fn line_number(text: &str, offset: usize) -> usize {

@@ -34,9 +34,7 @@ pub(super) const ALGORITHMS: &[&str] =
 
 /// Parses a JWKS and returns its usable signature verification keys, possibly none.
 pub(super) fn read_keys(text: &[u8]) -> Result<Vec<Jwk>, String> {
-    // Windows editors may add a byte order mark.
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let document: Value = serde_json::from_slice(text).map_err(|_| "it is not valid JSON")?;
+    let document: Value = serde_json::from_str(&config_files::decode(text)?).map_err(|_| "it is not valid JSON")?;
     let listed = document.get("keys").and_then(Value::as_array).ok_or("it has no list of keys")?;
     if listed.len() > KEYS_MAX {
         return Err(format!("it has {} keys, but at most {KEYS_MAX} are supported", listed.len()));

@@ -49,9 +49,10 @@ impl TokenSource {
     pub(super) fn token(&self, now_unix_ms: i64) -> Result<Secret, String> {
         match self {
             TokenSource::File(path) => {
-                let text = std::fs::read_to_string(path);
+                let text = std::fs::read(path).map_err(|error| error.to_string());
+                let text = text.and_then(|bytes| config_files::decode(&bytes));
                 let text = text.map_err(|error| format!("cannot read the token file {}: {error}", path.display()))?;
-                match text.trim_start_matches('\u{feff}').trim() {
+                match text.trim() {
                     "" => Err(format!("the token file {} is empty", path.display())),
                     token => Ok(Secret::new(token)),
                 }

@@ -102,8 +102,14 @@ impl KeystoreSource {
         let is_directory = DIRECTORY_SETTINGS.contains(&self.setting) && Path::new(path).is_dir();
         for file in if is_directory { pem_files(path).map_err(read_error)? } else { vec![path.into()] } {
             let room = (MAX_BYTES + 1).saturating_sub(bytes.len() as u64);
-            File::open(file).map_err(read_error)?.take(room).read_to_end(&mut bytes).map_err(read_error)?;
-            bytes.extend(is_directory.then_some(b'\n'));
+            let start = bytes.len();
+            File::open(&file).map_err(read_error)?.take(room).read_to_end(&mut bytes).map_err(read_error)?;
+            if is_directory {
+                // Decode the files one by one, because each may have its own byte order mark.
+                let text = config_files::decode(&bytes.split_off(start));
+                bytes.extend(text.map_err(|reason| format!("{}: {}: {reason}", self.setting, file.display()))?.bytes());
+                bytes.push(b'\n');
+            }
         }
         if bytes.len() as u64 > MAX_BYTES {
             return Err(format!(

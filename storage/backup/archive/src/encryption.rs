@@ -43,10 +43,8 @@ impl KeyRing {
         if content.len() as u64 > FILE_MAX_BYTES {
             return Err(format!("the file is larger than {FILE_MAX_BYTES} bytes; {REMEDY}"));
         }
-        // Keys are ASCII, so this removes a byte-order mark and converts the UTF-16 that PowerShell writes.
-        content.retain(|byte| byte.is_ascii() && *byte != 0);
-        let text = String::from_utf8_lossy(&content).replace("\r\n", "\n");
-        let lines = (1..).zip(text.split(['\n', '\r']).map(str::trim));
+        let text = config_files::decode(&content)?;
+        let lines = (1..).zip(config_files::lines(&text).map(str::trim));
         let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).peekable();
         let encrypts = lines.next_if(|(_, line)| *line == NO_KEY).is_none();
         let parse = |(number, line): (usize, &str)| {
