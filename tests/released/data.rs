@@ -69,11 +69,7 @@ async fn crashed_data_of_every_release_loads_completely() {
 
 /// The sample directory of each release.
 fn releases() -> Vec<PathBuf> {
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples");
-    let mut releases: Vec<PathBuf> = fs::read_dir(samples).unwrap().map(|entry| entry.unwrap().path()).collect();
-    releases.sort();
-    assert!(!releases.is_empty());
-    releases
+    sample::directories("samples")
 }
 
 async fn assert_sample_loads(sample: &Path) {

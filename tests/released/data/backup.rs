@@ -1,25 +1,24 @@
 //! The samples of a bucket in each format, together with the killed broker that wrote it. Each has a tiered topic, a tail,
 //! a group and an open transaction. Format 2 is encrypted.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::process::Command;
 
 use client::Cluster;
-use test_support::backup::{TIERED, await_eviction, broker_command, run, run_with_input};
+use test_support::backup::{TIERED, await_eviction, broker_command, broker_command_of, run, run_with_input};
 use test_support::broker_process::BrokerProcess;
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
-use super::sample::{pack, unpack};
+use super::KILLED;
+use super::sample::{create_directory, directories, pack, release_binary, unpack};
 
-/// The directories of the samples, oldest first, and whether they are encrypted.
-const SAMPLES: [(&str, bool); 2] = [("0.1.0+2026-12-28", false), ("0.1.0+2026-12-29", true)];
+const COLLECTION: &str = "backup-samples";
+/// The only sample that is not encrypted.
+const FORMAT_1_RELEASE: &str = "0.1.0+2026-12-28";
 const SAMPLE_KEY: &str = "dGhlIHB1YmxpYyBrZXkgb2YgdGhlIHRlc3Qgc2FtcGxl";
 
-fn sample(release: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/backup-samples").join(release).join("killed")
-}
-
-fn start(directory: &Path, data_dir: &str, restore: &str, is_encrypted: bool) -> BrokerProcess {
+fn start(command: Command, directory: &Path, data_dir: &str, restore: &str, is_encrypted: bool) -> BrokerProcess {
     std::fs::write(directory.join("key"), SAMPLE_KEY).unwrap();
     let key_file = if is_encrypted { directory.join("key").display().to_string() } else { String::new() };
     let root = directory.join("sample").display().to_string();
@@ -30,16 +29,18 @@ fn start(directory: &Path, data_dir: &str, restore: &str, is_encrypted: bool) ->
         format!("ottla.restore={restore}"),
         "offsets.retention.minutes=2147483647".to_owned(),
     ];
-    BrokerProcess::start_with_command(broker_command(), &settings.each_ref().map(String::as_str))
+    BrokerProcess::start_with_command(command, &settings.each_ref().map(String::as_str))
 }
 
 #[test]
 fn backup_of_a_release_is_restored_and_continued() {
-    let starts = |sample| [(sample, "restored", "latest"), (sample, "data", "")];
-    for ((release, is_encrypted), data_dir, restore) in SAMPLES.into_iter().flat_map(starts) {
+    let releases = directories(COLLECTION);
+    let starts = |release| [(release, "restored", "latest"), (release, "data", "")];
+    for (release, data_dir, restore) in releases.iter().flat_map(starts) {
         let directory = tempfile::tempdir().unwrap();
-        unpack(&sample(release), directory.path());
-        let broker = start(directory.path(), data_dir, restore, is_encrypted);
+        unpack(&release.join(KILLED), directory.path());
+        let is_encrypted = !release.ends_with(FORMAT_1_RELEASE);
+        let broker = start(broker_command(), directory.path(), data_dir, restore, is_encrypted);
         run_with_input(&broker.address, "produce tiered", "c\n");
         await_eviction(&broker, "tiered");
         assert_eq!(run(&broker.address, "consume tiered --exit-at-end"), "a\nb\nc");
@@ -52,12 +53,9 @@ fn backup_of_a_release_is_restored_and_continued() {
 #[tokio::test]
 #[ignore = "a release makes its samples once"]
 async fn create_backup_sample() {
-    let (release, is_encrypted) = SAMPLES[SAMPLES.len() - 1];
-    if sample(release).with_extension("tar.zst").exists() {
-        return;
-    }
+    let sample = create_directory(COLLECTION).join(KILLED);
     let directory = tempfile::tempdir().unwrap();
-    let mut broker = start(directory.path(), "data", "", is_encrypted);
+    let mut broker = start(broker_command_of(&release_binary()), directory.path(), "data", "", true);
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     create_topic(&cluster, "tiered", 1, &TIERED).await;
     create_topic(&cluster, "plain", 1, &[("retention.ms", "-1")]).await;
@@ -70,6 +68,5 @@ async fn create_backup_sample() {
     await_eviction(&broker, "tiered");
     run(&broker.address, "backup now");
     broker.crash();
-    std::fs::create_dir_all(sample(release).parent().unwrap()).unwrap();
-    pack(&directory.path().join("sample"), &sample(release));
+    pack(&directory.path().join("sample"), &sample);
 }

@@ -1,6 +1,6 @@
-//! The sample of a killed broker with mirrors: one has failed over, and the other is copying an open transaction.
+//! The samples of a killed broker with mirrors: one has failed over, and the other is copying an open transaction.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -10,22 +10,25 @@ use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, read_visible_values};
 
-use super::sample::{build_clock_shim, pack, unpack};
+use super::sample::{build_clock_shim, create_directory, directories, pack, release_binary, unpack};
 use super::settings::force_metadata_snapshot;
-use super::with_lenient_settings;
+use super::{KILLED, with_lenient_settings};
 
 /// No test listens there, so the sample's source stays unreachable.
 const SOURCE: &str = "127.0.0.254:19092";
 const TOPICS: [&str; 2] = ["copying", "promoted"];
-
-fn sample() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/mirror-samples/0.1.0+2026-12-31/killed")
-}
+const COLLECTION: &str = "mirror-samples";
 
 #[tokio::test]
 async fn mirrors_of_a_release_keep_their_state_and_fail_over() {
+    for release in directories(COLLECTION) {
+        assert_mirrors_continue(&release.join(KILLED)).await;
+    }
+}
+
+async fn assert_mirrors_continue(sample: &Path) {
     let directory = Arc::new(tempfile::tempdir().unwrap());
-    unpack(&sample(), directory.path());
+    unpack(sample, directory.path());
     let broker = BrokerProcess::start_in_directory(Command::new(ottla_path()), directory);
     let (address, aborted) = (&broker.address, "from offset 2 on was aborted");
     let described = run(address, "mirror describe");
@@ -50,11 +53,9 @@ async fn mirrors_of_a_release_keep_their_state_and_fail_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
 async fn create_mirror_sample() {
-    if sample().with_extension("tar.zst").exists() {
-        return;
-    }
+    let sample = create_directory(COLLECTION).join(KILLED);
     let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new(ottla_path());
+    let mut command = Command::new(release_binary());
     command.env("LD_PRELOAD", build_clock_shim(directory.path()));
     let settings = ["offsets.topic.num.partitions=2", "ottla.log.journal.bytes=0"];
     let mut copy = BrokerProcess::start_with_command(with_lenient_settings(command), &settings);
@@ -77,6 +78,5 @@ async fn create_mirror_sample() {
     force_metadata_snapshot(&Cluster::connect(&copy.address, "released").await.unwrap(), "promoted").await;
     run(&copy.address, "mirror pause copying");
     copy.crash();
-    std::fs::create_dir_all(sample().parent().unwrap()).unwrap();
-    pack(&copy.data_dir(), &sample());
+    pack(&copy.data_dir(), &sample);
 }

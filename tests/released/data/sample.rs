@@ -32,13 +32,36 @@ const SETTINGS: [&str; 4] = [
     "ottla.log.journal.bytes=1048576",
 ];
 
+fn collection_path(collection: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(collection)
+}
+
+/// The directory of each release in a collection of samples, oldest first.
+pub(super) fn directories(collection: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(collection_path(collection)).unwrap();
+    let mut releases: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
+    releases.sort();
+    assert!(!releases.is_empty());
+    releases
+}
+
+/// Creates the directory of the release that is being recorded. Fails if it exists, so that no sample is overwritten.
+pub(super) fn create_directory(collection: &str) -> PathBuf {
+    let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE is set to the release's version");
+    let release = collection_path(collection).join(version);
+    fs::create_dir(&release).unwrap_or_else(|error| panic!("{}: {error}", release.display()));
+    release
+}
+
+/// The binary of the release that is being recorded.
+pub(super) fn release_binary() -> PathBuf {
+    std::env::var_os("OTTLA_BIN").expect("OTTLA_BIN is set to the release's binary").into()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
 async fn create_release_samples() {
-    let program = PathBuf::from(std::env::var_os("OTTLA_BIN").expect("OTTLA_BIN is set to the release's binary"));
-    let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE is set to the release's version");
-    let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples").join(version);
-    fs::create_dir(&release).unwrap_or_else(|error| panic!("{}: {error}", release.display()));
+    let (program, release) = (release_binary(), create_directory("samples"));
     for shutdown_kind in [STOPPED, KILLED] {
         create_sample(&program, &release, shutdown_kind).await;
     }

@@ -1,7 +1,7 @@
 //! The samples of a killed broker and a killed cluster with a share group: a member, and finished, released and acquired
 //! records. In the cluster, a rejected record is also waiting for its dead-letter topic.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -12,16 +12,13 @@ use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::supervisor::Supervisor;
 use test_support::topics::record;
 
-use super::sample::{pack, unpack};
+use super::sample::{create_directory, directories, pack, release_binary, unpack};
 use super::three_nodes::SAMPLE_SUBNET;
 
+const COLLECTION: &str = "share-samples";
 const ONE_NODE: &str = "killed";
 const THREE_NODES: &str = "three-nodes-killed";
 const SETTINGS: [&str; 2] = ["offsets.topic.num.partitions=2", "share.coordinator.state.topic.num.partitions=2"];
-
-fn sample(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/share-samples/0.1.0+2026-12-28").join(name)
-}
 
 fn run(address: &str, line: &str) -> String {
     let mut command = ottla();
@@ -33,15 +30,23 @@ fn run(address: &str, line: &str) -> String {
 
 #[test]
 fn share_group_of_a_release_continues() {
-    let directory = Arc::new(tempfile::tempdir().unwrap());
-    unpack(&sample(ONE_NODE), directory.path());
-    assert_group_continues(&BrokerProcess::start_in_directory(Command::new(ottla_path()), directory).address);
+    for release in directories(COLLECTION) {
+        let directory = Arc::new(tempfile::tempdir().unwrap());
+        unpack(&release.join(ONE_NODE), directory.path());
+        assert_group_continues(&BrokerProcess::start_in_directory(Command::new(ottla_path()), directory).address);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn share_group_of_a_released_cluster_continues_and_writes_its_dead_letter() {
+    for release in directories(COLLECTION) {
+        assert_cluster_continues(&release.join(THREE_NODES)).await;
+    }
+}
+
+async fn assert_cluster_continues(sample: &Path) {
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &SETTINGS);
-    unpack(&sample(THREE_NODES), nodes.root());
+    unpack(sample, nodes.root());
     nodes.start_all();
     nodes.wait_until_healthy().await;
     let address = nodes.node(1).client_address();
@@ -64,29 +69,21 @@ fn assert_group_continues(address: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
 async fn create_share_samples() {
-    if is_missing(ONE_NODE) {
-        let mut broker = BrokerProcess::start(&SETTINGS);
-        let _member = fill(&broker.address, 1).await;
-        broker.crash();
-        pack(&broker.data_dir(), &sample(ONE_NODE));
-    }
-    if is_missing(THREE_NODES) {
-        let mut nodes = Supervisor::in_subnet(SAMPLE_SUBNET, 3, Path::new(ottla_path()), &SETTINGS);
-        nodes.start_all();
-        nodes.wait_until_healthy().await;
-        let address = nodes.node(1).client_address();
-        let queue = "errors.deadletterqueue.topic.name=dlq.jobs,errors.deadletterqueue.copy.record.enable=true";
-        run(&address, &format!("kafka-configs --alter --group workers --add-config {queue}"));
-        let _member = fill(&address, 3).await;
-        nodes.kill_all();
-        pack(&nodes.root().join("data"), &sample(THREE_NODES));
-    }
-}
+    let release = create_directory(COLLECTION);
+    let mut broker = BrokerProcess::start_with_command(Command::new(release_binary()), &SETTINGS);
+    let _member = fill(&broker.address, 1).await;
+    broker.crash();
+    pack(&broker.data_dir(), &release.join(ONE_NODE));
 
-/// An existing sample is never overwritten.
-fn is_missing(name: &str) -> bool {
-    std::fs::create_dir_all(sample(name).parent().unwrap()).unwrap();
-    !sample(name).with_extension("tar.zst").exists()
+    let mut nodes = Supervisor::in_subnet(SAMPLE_SUBNET, 3, &release_binary(), &SETTINGS);
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    let address = nodes.node(1).client_address();
+    let queue = "errors.deadletterqueue.topic.name=dlq.jobs,errors.deadletterqueue.copy.record.enable=true";
+    run(&address, &format!("kafka-configs --alter --group workers --add-config {queue}"));
+    let _member = fill(&address, 3).await;
+    nodes.kill_all();
+    pack(&nodes.root().join("data"), &release.join(THREE_NODES));
 }
 
 /// Returns a member that holds records.

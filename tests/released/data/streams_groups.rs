@@ -1,6 +1,6 @@
-//! The sample of a killed broker with a streams group: a topology, a member with tasks, and an offset.
+//! The samples of a killed broker with a streams group: a topology, a member with tasks, and an offset.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -10,16 +10,21 @@ use test_support::broker_process::BrokerProcess;
 use test_support::streams_member::StreamsMember;
 use test_support::topics::create_topic;
 
-use super::sample::{pack, unpack};
+use super::KILLED;
+use super::sample::{create_directory, directories, pack, release_binary, unpack};
 
-fn sample() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/streams-samples/0.1.0+2026-12-28/killed")
-}
+const COLLECTION: &str = "streams-samples";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_group_of_a_release_continues() {
+    for release in directories(COLLECTION) {
+        assert_group_continues(&release.join(KILLED)).await;
+    }
+}
+
+async fn assert_group_continues(sample: &Path) {
     let directory = Arc::new(tempfile::tempdir().unwrap());
-    unpack(&sample(), directory.path());
+    unpack(sample, directory.path());
     let broker = BrokerProcess::start_in_directory(Command::new(ottla_path()), directory);
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     let mut member = StreamsMember { epoch: 3, ..StreamsMember::new("released") };
@@ -32,14 +37,14 @@ async fn streams_group_of_a_release_continues() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a release makes its samples once"]
 async fn create_streams_sample() {
-    let mut broker =
-        BrokerProcess::start(&["offsets.topic.num.partitions=2", "group.streams.initial.rebalance.delay.ms=0"]);
+    let sample = create_directory(COLLECTION).join(KILLED);
+    let settings = ["offsets.topic.num.partitions=2", "group.streams.initial.rebalance.delay.ms=0"];
+    let mut broker = BrokerProcess::start_with_command(Command::new(release_binary()), &settings);
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     create_topic(&cluster, "input", 2, &[]).await;
     let mut member = StreamsMember::new("released");
     member.join_until_assigned(&cluster).await;
     member.commit(&cluster, 1, 7).await;
     broker.crash();
-    std::fs::create_dir_all(sample().parent().unwrap()).unwrap();
-    pack(&broker.data_dir(), &sample());
+    pack(&broker.data_dir(), &sample);
 }

@@ -1,6 +1,7 @@
 //! Helpers for the tests of backup, restore and tiered storage.
 
 use std::fs::{self, DirEntry};
+use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
@@ -19,9 +20,14 @@ pub const TIERED: [(&str, &str); 4] = [
 
 /// A command that starts a broker with the static keys of the test stores, also after a restart.
 pub fn broker_command() -> Command {
+    broker_command_of(Path::new(ottla_path()))
+}
+
+/// Like [`broker_command`], with another binary than the one under test.
+pub fn broker_command_of(program: &Path) -> Command {
     let mut command = Command::new("env");
     command.args(["-u", "OTTLA_TEST_BUCKET", "-u", "OTTLA_TEST_STORE_PID"]);
-    command.args(FakeS3::ENVIRONMENT.map(|(name, value)| format!("{name}={value}"))).arg(ottla_path());
+    command.args(FakeS3::ENVIRONMENT.map(|(name, value)| format!("{name}={value}"))).arg(program);
     for setting in [
         "log.retention.check.interval.ms=100",
         "offsets.topic.num.partitions=3",
