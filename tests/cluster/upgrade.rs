@@ -2,8 +2,6 @@
 //!
 //! `cargo xtask upgrade` builds that release from the git history and runs these tests.
 
-use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -24,7 +22,7 @@ use crate::workload::{SETTINGS, Workload};
 /// How long the cluster works in each mix of releases.
 const MIXED_VERSION_DURATION: Duration = Duration::from_secs(2);
 
-/// Makes the journal so small that this load would create one.
+/// Makes the journal so small that this load creates one.
 const SMALL_JOURNAL: &str = "ottla.log.journal.bytes=1048576";
 /// Segments are small, and are deleted promptly once a topic has a size limit.
 const RETENTION_SETTINGS: [&str; 3] =
@@ -65,23 +63,16 @@ async fn a_rolling_upgrade_keeps_the_cluster_secret() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release: cargo xtask upgrade"]
-async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
+async fn an_upgrade_can_be_rolled_back_and_repeated() {
     let (previous, current) = (previous_binary(), PathBuf::from(ottla_path()));
-    let settings = [&SETTINGS[..], &RETENTION_SETTINGS].concat();
+    let settings = [&SETTINGS[..], &RETENTION_SETTINGS, &[SMALL_JOURNAL]].concat();
     let mut nodes = Supervisor::new(3, &previous, &settings);
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
     for id in [1, 2, 3] {
         nodes.node(id).stop();
         start_as(&mut nodes, &mut workload, id, &current).await;
-        if id == 2 {
-            for flags in [&["--dry-run"][..], &[]] {
-                let refusal = finalize(&nodes, flags).unwrap_err();
-                assert!(refusal.contains("Node 3 "), "{refusal}");
-            }
-        }
     }
-    finalize(&nodes, &["--dry-run"]).unwrap();
     fill_topics(&mut nodes).await;
     workload.verify(&mut nodes).await;
     workload.await_progress(&mut nodes).await;
@@ -106,28 +97,14 @@ async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
         }
         start_as(&mut nodes, &mut workload, id, &current).await;
     }
-    workload.verify(&mut nodes).await;
-    // A node that took the deleted files for lost data would have raised the format in order to report that.
-    assert_eq!(formats(&nodes), [1; 3]);
-
-    workload.await_progress(&mut nodes).await;
-    finalize(&nodes, &[]).unwrap();
     workload.finish(&mut nodes).await;
-    assert_eq!((formats(&nodes), nodes.restarts), (vec![4; 3], 0));
-    let node = nodes.node(1);
-    let before = files(&node.data_dir);
-    node.settings.retain(|setting| setting != SMALL_JOURNAL);
-    node.program = previous;
-    node.start();
-    assert_eq!(node.wait().code(), Some(1));
-    assert!(node.log().contains("the data directory is in format 4"), "{}", node.log());
-    assert!(files(&node.data_dir) == before, "the previous release changed the directory");
+    assert_eq!(nodes.restarts, 0, "no node exits on its own");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release: cargo xtask upgrade"]
 async fn killed_nodes_can_be_upgraded_and_rolled_back_one_at_a_time() {
-    let mut nodes = Supervisor::new(3, &previous_binary(), &SETTINGS);
+    let mut nodes = Supervisor::new(3, &previous_binary(), &[&SETTINGS[..], &[SMALL_JOURNAL]].concat());
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
     for program in [PathBuf::from(ottla_path()), previous_binary()] {
@@ -142,7 +119,7 @@ async fn killed_nodes_can_be_upgraded_and_rolled_back_one_at_a_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release: cargo xtask upgrade"]
-async fn an_upgraded_leader_serves_the_share_groups_of_an_old_coordinator() {
+async fn an_upgraded_leader_serves_share_groups_whose_coordinator_is_not_upgraded() {
     let mut nodes = Supervisor::new(3, &previous_binary(), &SETTINGS);
     nodes.start_all();
     nodes.wait_until_healthy().await;
@@ -171,8 +148,6 @@ async fn an_upgraded_leader_serves_the_share_groups_of_an_old_coordinator() {
 async fn start_as(nodes: &mut Supervisor, workload: &mut Workload, id: i32, program: &Path) {
     workload.await_progress(nodes).await;
     let node = nodes.node(id);
-    node.settings.retain(|setting| setting != SMALL_JOURNAL);
-    node.settings.extend((program == Path::new(ottla_path())).then(|| SMALL_JOURNAL.to_owned()));
     node.program = program.to_owned();
     node.start();
     nodes.wait_until_healthy().await;
@@ -180,10 +155,10 @@ async fn start_as(nodes: &mut Supervisor, workload: &mut Workload, id: i32, prog
 }
 
 /// Finalizes the upgrade through node 1, as an operator of Apache Kafka would.
-fn finalize(nodes: &Supervisor, flags: &[&str]) -> Result<(), String> {
+fn finalize(nodes: &Supervisor) -> Result<(), String> {
     let mut command = ottla();
     command.args(["kafka-features", "--bootstrap-server", &nodes.nodes[&1].client_address()]);
-    let output = command.args(["upgrade", "--release-version", "4.3"]).args(flags).output().unwrap();
+    let output = command.args(["upgrade", "--release-version", "4.3"]).output().unwrap();
     output.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
@@ -215,21 +190,6 @@ async fn delete_files(nodes: &mut Supervisor) {
             .map_or(Ok(()), |path| Err(format!("{path:?} exists")))
     };
     nodes.wait_until("retention deletes a segment", is_trimmed).await;
-}
-
-fn formats(nodes: &Supervisor) -> Vec<u32> {
-    let contents = nodes.nodes.values().map(|node| fs::read(node.data_dir.join("ottla-format")).unwrap());
-    contents.map(|content| storage::format_version::parse(&content).unwrap()).collect()
-}
-
-/// Returns all files under a directory, with their contents.
-fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
-    let files = paths.map(|path| match path.is_dir() {
-        true => files(&path),
-        false => BTreeMap::from([(path.clone(), fs::read(&path).unwrap())]),
-    });
-    files.flatten().collect()
 }
 
 fn previous_binary() -> PathBuf {
@@ -264,7 +224,7 @@ async fn upgrade(order: Order) {
         workload.await_progress(&mut nodes).await;
     }
     // A controller change may still be under way.
-    nodes.wait_until("the upgrade is finalized", async |nodes| finalize(nodes, &[])).await;
+    nodes.wait_until("the upgrade is finalized", async |nodes| finalize(nodes)).await;
     workload.await_progress(&mut nodes).await;
     nodes.kill_all();
     nodes.start_all();

@@ -41,7 +41,7 @@ usage: cargo xtask <command>
           [--push [--plain-http]]     also push the image and the chart to REPOSITORY
   crash [KILLS]                       kill a broker under load KILLS times and check for data loss
   crash cluster [FAULTS]              kill, pause and restart the brokers of a three-node cluster
-  upgrade [COMMIT]                    test a rolling upgrade from each release and its rollback, under load
+  upgrade                             test a rolling upgrade from the previous release and its rollback, under load
   simulate --seeds FIRST..[END]       run whole clusters with faults, on a simulated operating system
            [--seconds N] [--jobs N]   start no seed after N seconds; run N seeds at once
   simulate long --seeds ...           the same, in a build that is slower to make and a third faster to run

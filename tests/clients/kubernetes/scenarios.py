@@ -1,4 +1,4 @@
-"""The scenarios. Each gets a release that is not installed yet, and the directory of the previous release's chart."""
+"""The scenarios. Each gets a release that is not installed yet, and the directory of the oldest released chart."""
 
 import re
 import shutil
@@ -15,7 +15,7 @@ PREVIOUS_IMAGE = {"image": {"tag": "previous"}}
 
 def require(chart):
     if not chart.exists():
-        raise unittest.SkipTest("the git history lacks the previous release")
+        raise unittest.SkipTest("the git history lacks the oldest released chart")
     return chart
 
 
@@ -41,7 +41,7 @@ def resize(release, _):
 
 
 def released_single(release, released_chart):
-    """A secured broker from the previous release grows once it has been upgraded, and a rollback drains the new pods."""
+    """A secured broker from the oldest chart grows once it has been upgraded, and a rollback drains the new pods."""
     release.client_settings = f"security.protocol=SASL_SSL\nssl.ca.location=/etc/kafka/secrets/ca.crt\n{SASL_CLIENT}"
     release.install(require(released_chart), {
         "listeners": {"client": {"protocol": "SASL_SSL"}}, "sasl": {"client": {"users": ["admin"], "passwords": "admin-password"}},
@@ -57,7 +57,7 @@ def released_single(release, released_chart):
 
 
 def released_three(release, released_chart):
-    """Three brokers from the previous release gain a broker pool, which is deleted only once it can be drained."""
+    """Three brokers from the oldest chart gain a broker pool, which is deleted only once it can be drained."""
     release.install(require(released_chart), {"replicaCount": 3, **PREVIOUS_IMAGE})
     release.check([1, 2, 3], [1, 2, 3])
     release.upgrade("image.tag=current")

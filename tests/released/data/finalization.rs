@@ -1,4 +1,4 @@
-//! Data of an earlier release keeps its format until the upgrade is finalized, so that it can be rolled back.
+//! Data of an earlier release keeps its metadata version until the upgrade is finalized.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use test_support::topics::{create_topic, read_values, send_once};
 
 use super::{IDEMPOTENT_TOPIC, STOPPED, releases, sample, three_nodes};
 
-const FORMAT_1_RELEASE: &str = "0.1.0+2026-12-26.f23ee41";
+pub(super) const FORMAT_1_RELEASE: &str = "0.1.0+2026-12-26.f23ee41";
 const FORMAT_2_RELEASE: &str = "0.1.0+2026-12-27";
 
-fn release(name: &str) -> PathBuf {
+pub(super) fn release(name: &str) -> PathBuf {
     releases().into_iter().find(|release| release.ends_with(name)).unwrap()
 }
 
@@ -34,7 +34,7 @@ fn format(data_dir: &Path) -> u32 {
 }
 
 /// Runs `kafka-features`, and returns its output as `Ok` if it succeeded.
-fn features(address: &str, arguments: &str) -> Result<String, String> {
+pub(super) fn features(address: &str, arguments: &str) -> Result<String, String> {
     let mut command = ottla();
     command.args(["kafka-features", "--bootstrap-server", address]).args(arguments.split(' '));
     let output = command.output().unwrap();
@@ -42,10 +42,15 @@ fn features(address: &str, arguments: &str) -> Result<String, String> {
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
+/// Returns `None` if the node does not answer.
+fn try_finalized_level(address: &str) -> Option<u32> {
+    let described = features(address, "describe").ok()?;
+    let line = described.lines().find(|line| line.contains("ottla.metadata.version"))?;
+    line.split_whitespace().skip_while(|word| *word != "FinalizedVersionLevel:").nth(1)?.parse().ok()
+}
+
 fn finalized_level(address: &str) -> u32 {
-    let described = features(address, "describe").unwrap();
-    let line = described.lines().find(|line| line.contains("ottla.metadata.version")).unwrap();
-    line.split_whitespace().skip_while(|word| *word != "FinalizedVersionLevel:").nth(1).unwrap().parse().unwrap()
+    try_finalized_level(address).unwrap()
 }
 
 fn doctor(address: &str) -> String {
@@ -53,7 +58,7 @@ fn doctor(address: &str) -> String {
 }
 
 #[tokio::test]
-async fn single_node_keeps_its_format_until_the_operator_finalizes() {
+async fn single_node_keeps_its_version_until_the_operator_finalizes() {
     let broker = start_from(FORMAT_1_RELEASE, "ottla.log.journal.bytes=1048576");
     let state = |broker: &BrokerProcess| (finalized_level(&broker.address), format(&broker.data_dir()));
     // After finalization, this many flushes would justify a journal.
@@ -72,7 +77,7 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
     features(&broker.address, "upgrade --feature ottla.metadata.version=9").unwrap_err();
     features(&broker.address, "upgrade --feature ottla.metadata.version=3 --feature streams.version=2").unwrap_err();
     let broker = broker.restart();
-    assert_eq!(state(&broker), (1, 1));
+    assert_eq!(state(&broker), (1, 2), "releases that read only format 1 must refuse the directory");
 
     features(&broker.address, "upgrade --feature ottla.metadata.version=2").unwrap();
     assert_eq!(state(&broker), (2, 2));
@@ -149,12 +154,11 @@ async fn segments_that_an_earlier_release_deleted_are_not_reported_as_lost() {
     }
     assert_eq!(broker.stop().code(), Some(0));
 
-    // Do what the earlier release does at startup and for retention.
-    for (directory, fragment) in [("ottla-metadata", ".tmp"), ("rolled-0", "00000000000000000000.")] {
-        let paths = fs::read_dir(broker.data_dir().join(directory)).unwrap().map(|entry| entry.unwrap().path());
-        let removed = paths.filter(|path| path.file_name().unwrap().to_string_lossy().contains(fragment));
-        assert!(removed.map(|path| fs::remove_file(path).unwrap()).count() > 0);
-    }
+    // This is what a rollback to format 1 left once that release had applied retention.
+    fs::write(broker.data_dir().join("ottla-format"), "version=1\n").unwrap();
+    let paths = fs::read_dir(broker.data_dir().join("rolled-0")).unwrap().map(|entry| entry.unwrap().path());
+    let removed = paths.filter(|path| path.file_name().unwrap().to_string_lossy().starts_with("00000000000000000000."));
+    assert!(removed.map(|path| fs::remove_file(path).unwrap()).count() > 0);
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     assert_eq!(send_once(&cluster, "rolled", b"more").await.unwrap().base_offset, 2);
@@ -169,7 +173,8 @@ async fn cluster_raises_its_version_to_repair_a_replica_and_on_request() {
     let (follower, down) = (controller % 3 + 1, (controller + 1) % 3 + 1);
     let address = nodes.node(follower).client_address();
     features(&address, "upgrade --feature ottla.metadata.version=3 --dry-run").unwrap();
-    await_format(&mut nodes, 1).await;
+    await_format(&mut nodes, 2).await;
+    assert_eq!(finalized_level(&address), 1);
 
     // A node that is down may be in the middle of a rollback, so only a repair raises the version without it.
     nodes.node(down).stop();
@@ -179,18 +184,15 @@ async fn cluster_raises_its_version_to_repair_a_replica_and_on_request() {
     };
     nodes.wait_until("finalization is refused", is_refused).await;
     features(&address, "upgrade --feature ottla.metadata.version=3").unwrap_err();
-    await_format(&mut nodes, 1).await;
+    assert_eq!(finalized_level(&address), 1);
 
     nodes.node(follower).stop();
     let replica = nodes.node(follower).data_dir.join(format!("{IDEMPOTENT_TOPIC}-0"));
     fs::remove_dir_all(&replica).unwrap();
     nodes.node(follower).start();
-    let is_raised = async |nodes: &Supervisor| {
-        (format(&nodes.nodes[&follower].data_dir) == 2).then_some(()).ok_or("it has not".to_owned())
-    };
-    nodes.wait_until("the repair has raised the version", is_raised).await;
+    await_level(&mut nodes, follower, 2).await;
     nodes.node(down).start();
-    await_format(&mut nodes, 2).await;
+    await_level(&mut nodes, down, 2).await;
     nodes.wait_until_healthy().await;
     assert!(replica.exists());
 
@@ -203,20 +205,20 @@ async fn cluster_raises_its_version_to_repair_a_replica_and_on_request() {
 async fn repair_raises_the_version_although_a_node_has_stayed_down_since_all_stopped() {
     let mut nodes = three_nodes::start_from(&release(FORMAT_1_RELEASE).join(three_nodes::STOPPED));
     nodes.wait_until_healthy().await;
-    await_format(&mut nodes, 1).await;
-    let have_met = async |nodes: &Supervisor| {
-        let saved = |id| fs::read(nodes.nodes[&id].data_dir.join("ottla-metadata/peer-positions")).unwrap_or_default();
-        let peer_counts = [1, 2].map(|id| String::from_utf8_lossy(&saved(id)).matches("\":{").count());
-        (peer_counts == [2, 2]).then_some(()).ok_or(format!("they know {peer_counts:?} peers"))
-    };
-    nodes.wait_until("nodes 1 and 2 have heard from their peers", have_met).await;
+    await_level(&mut nodes, 1, 1).await;
     nodes.kill_all();
     fs::remove_dir_all(nodes.node(1).data_dir.join(format!("{IDEMPOTENT_TOPIC}-0"))).unwrap();
     [1, 2].into_iter().for_each(|id| nodes.node(id).start());
-    let is_raised = async |nodes: &Supervisor| {
-        (format(&nodes.nodes[&1].data_dir) == 2).then_some(()).ok_or("it has not".to_owned())
+    await_level(&mut nodes, 1, 2).await;
+}
+
+/// Waits until node `id` reports this metadata version.
+pub(super) async fn await_level(nodes: &mut Supervisor, id: i32, expected: u32) {
+    let has_level = async |nodes: &Supervisor| {
+        let level = try_finalized_level(&nodes.nodes[&id].client_address());
+        (level == Some(expected)).then_some(()).ok_or(format!("it reports {level:?}"))
     };
-    nodes.wait_until("the repair has raised the version", is_raised).await;
+    nodes.wait_until(&format!("node {id} reports metadata version {expected}"), has_level).await;
 }
 
 async fn await_format(nodes: &mut Supervisor, expected: u32) {

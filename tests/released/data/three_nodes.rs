@@ -63,7 +63,12 @@ async fn assert_all_samples_load(name: &str) {
 
 /// Starts a cluster on a sample's data directories, without waiting for it.
 pub(super) fn start_from(sample: &Path) -> Supervisor {
-    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &SETTINGS);
+    start_program_from(Path::new(ottla_path()), sample)
+}
+
+/// Like [`start_from`], with another binary than the one under test.
+pub(super) fn start_program_from(program: &Path, sample: &Path) -> Supervisor {
+    let mut nodes = Supervisor::new(3, program, &SETTINGS);
     sample::unpack(sample, nodes.root());
     configure(&mut nodes);
     nodes.start_all();
@@ -171,7 +176,7 @@ fn register_schema(node: &Node, subject: &str, name: &str) -> usize {
 }
 
 /// Everything that clients can read, once the cluster is healthy. Every node must report the same users, ACLs and schemas.
-async fn read_all(nodes: &mut Supervisor) -> Vec<String> {
+pub(super) async fn read_all(nodes: &mut Supervisor) -> Vec<String> {
     nodes.wait_until_healthy().await;
     nodes.wait_until("every leader serves its whole log", check_leaders).await;
     let cluster = nodes.client().await;
