@@ -1,5 +1,6 @@
 //! The leader lease: tracks how recently a majority confirmed this node's leadership.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
@@ -73,7 +74,11 @@ impl LeaderLease {
 
     /// Time since each member last accepted a request from the newest leader.
     pub(crate) fn idle_times(&self) -> BTreeMap<RaftId, std::time::Duration> {
-        lock(&self.0).iter().flat_map(|acks| &acks.last_ack_sent_at).map(|(id, sent)| (*id, sent.elapsed())).collect()
+        lock(&self.0)
+            .iter()
+            .flat_map(|acks| &acks.last_ack_sent_at)
+            .map(|(id, sent)| (*id, sent.elapsed()))
+            .collect_map()
     }
 
     /// Returns the latest time at which a majority of the voters accepted `own_id` as `leader`. During a membership
@@ -91,7 +96,7 @@ impl LeaderLease {
         let member_ack_time = |id: &RaftId| if *id == own_id { Some(now) } else { sent?.get(id).copied() };
         let config_ack_time = |voters: &std::collections::BTreeSet<RaftId>| {
             let mut times: Vec<Option<Instant>> = voters.iter().map(member_ack_time).collect();
-            times.sort_unstable();
+            times.order();
             // Pick the newest time that a majority has reached: the second newest of three, or the third newest of
             // four.
             times.get((voters.len().max(1) - 1) / 2).copied().flatten()

@@ -3,6 +3,7 @@
 //! The file has Kafka's format: `version=1`, `cluster.id`, `node.id` and `directory.id`. It prevents a node from
 //! serving another node's directory that was mounted by mistake.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
@@ -267,7 +268,7 @@ fn parse(text: &str) -> BTreeMap<&str, &str> {
         .filter(|line| !line.starts_with(['#', '!']))
         .filter_map(|line| line.split_once('='))
         .map(|(key, value)| (key.trim(), value.trim()))
-        .collect()
+        .collect_map()
 }
 
 /// Removes escapes. Java writes `=` as `\=` in properties files, and ids in standard base64 end with `=`.

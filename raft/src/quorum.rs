@@ -470,7 +470,7 @@ impl Quorum {
             address: None,
             ..Member::default()
         };
-        let members: BTreeMap<RaftId, Member> = BTreeMap::from([(self.0.handles.id, member)]);
+        let members: BTreeMap<RaftId, Member> = ordered::map([(self.0.handles.id, member)]);
         let started = Instant::now();
         self.0.handles.raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
         Ok(Some(started))

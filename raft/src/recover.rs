@@ -3,6 +3,7 @@
 //! The readable metadata becomes a new snapshot in which this node is the only voter. The directory gets a new
 //! `RecoveryId`, which fences the other members. Nothing is deleted, and an interrupted recovery can be run again.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -148,18 +149,18 @@ impl SalvagedMetadata {
             logs.extend(step(disk, dir)?);
         }
         // A directory can still list a partition that has moved. Put the longest log last, so that the plan shows it.
-        logs.sort_by_key(|log| log.end_offset);
+        logs.order_by_key(|log| log.end_offset);
         Ok(logs)
     }
 
     fn voters(&self) -> BTreeSet<i32> {
-        self.membership.voter_ids().map(node_id).collect()
+        self.membership.voter_ids().map(node_id).collect_set()
     }
 
     fn plan(&self, logs: Vec<PartitionPlan>) -> RecoveryPlan {
         let (own_id, voters) = (self.meta.node_id, self.voters());
         let mut logs: BTreeMap<String, PartitionPlan> =
-            logs.into_iter().map(|log| (log.partition.to_string(), log)).collect();
+            logs.into_iter().map(|log| (log.partition.to_string(), log)).collect_map();
         let mut partitions = Vec::new();
         for topic in self.image.topics() {
             for (partition, state) in (0..).zip(&topic.partitions) {
@@ -182,7 +183,7 @@ impl SalvagedMetadata {
                 });
             }
         }
-        let members: BTreeSet<i32> = self.membership.nodes().map(|(_, member)| member.node_id).collect();
+        let members: BTreeSet<i32> = self.membership.nodes().map(|(_, member)| member.node_id).collect_set();
         RecoveryPlan {
             cluster_id: self.meta.cluster_id.clone(),
             node_id: own_id,

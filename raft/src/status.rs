@@ -1,6 +1,7 @@
 //! Quorum status reporting.
 
 use openraft::RaftMetrics;
+use ordered::OrderBy;
 use protocol::Uuid;
 
 use crate::types::{Member, RaftId, node_id};
@@ -60,7 +61,7 @@ impl QuorumStatus {
         // empty disk (see `RaftId`).
         let sorted = |members: Vec<_>| {
             let mut members: Vec<QuorumMember> = members.into_iter().map(member).collect();
-            members.sort_by_key(|member| member.node_id);
+            members.order_by_key(|member| member.node_id);
             members
         };
         QuorumStatus {

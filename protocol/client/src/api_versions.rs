@@ -1,5 +1,6 @@
 //! The API versions that a broker advertises.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::api::Request;
@@ -11,7 +12,7 @@ pub(crate) struct Versions(BTreeMap<i16, (i16, i16)>);
 
 impl Versions {
     pub(crate) fn from_response(response: &ApiVersionsResponse) -> Versions {
-        Versions(response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect())
+        Versions(response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect_map())
     }
 
     /// Returns the highest version of an API, up to `max_version`, that both sides support.

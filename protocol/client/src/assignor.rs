@@ -1,5 +1,6 @@
 //! Partition assignment for classic groups: Kafka's range and round-robin assignors, run by the group leader.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::TopicPartition;
@@ -47,7 +48,7 @@ pub(crate) struct Subscriber {
 
 /// Sorts by id, with static members first so that their positions are stable.
 fn sort(members: &mut [Subscriber]) {
-    members.sort_by_key(|member| {
+    members.order_by_key(|member| {
         let is_dynamic = member.group_instance_id.is_none();
         (is_dynamic, member.group_instance_id.clone(), member.member_id.clone())
     });
@@ -55,7 +56,7 @@ fn sort(members: &mut [Subscriber]) {
 
 /// Returns an empty assignment for every member.
 fn empty_assignment(members: &[Subscriber]) -> BTreeMap<String, Vec<TopicPartition>> {
-    members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect()
+    members.iter().map(|member| (member.member_id.clone(), Vec::new())).collect_map()
 }
 
 /// Splits each topic among its subscribers in sorted order. If the split is uneven, the first members get one extra
@@ -87,7 +88,7 @@ fn assign_round_robin(
 ) -> BTreeMap<String, Vec<TopicPartition>> {
     sort(&mut members);
     let mut assignment = empty_assignment(&members);
-    let subscribed_topics: BTreeSet<&String> = members.iter().flat_map(|member| &member.topics).collect();
+    let subscribed_topics: BTreeSet<&String> = members.iter().flat_map(|member| &member.topics).collect_set();
     let mut member_cycle = members.iter().cycle();
     for (topic, partitions) in topics.iter().filter(|(topic, _)| subscribed_topics.contains(topic)) {
         for partition in 0..*partitions {

@@ -1,5 +1,6 @@
 //! Coordinator requests of a classic group member: join, sync, heartbeat, commit and leave.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -127,7 +128,7 @@ impl GroupCoordinatorClient {
         topics: impl Iterator<Item = &'t String>,
     ) -> Result<BTreeMap<String, i32>, ClientError> {
         let mut names: Vec<&str> = topics.map(String::as_str).collect();
-        names.sort_unstable();
+        names.order();
         names.dedup();
         let mut counts = BTreeMap::new();
         for topic in self.cluster.topics(Some(&names)).await? {

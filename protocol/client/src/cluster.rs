@@ -1,5 +1,6 @@
 //! The client's view of a cluster: cached metadata and connections to the brokers.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -342,7 +343,7 @@ impl Cluster {
         let response = broker.send(&request).await?;
         let topics: Vec<_> = response.topics.into_iter().map(|t| TopicMetadata::from_wire(t).map(Arc::new)).collect();
         let mut state = self.state();
-        state.addresses = response.brokers.iter().map(|b| (b.node_id, join_address(&b.host, b.port))).collect();
+        state.addresses = response.brokers.iter().map(|b| (b.node_id, join_address(&b.host, b.port))).collect_map();
         state.controller = Some(response.controller_id).filter(|id| state.addresses.contains_key(id));
         let known = topics.iter().flatten().map(|topic| (Arc::clone(&topic.name), Arc::clone(topic)));
         state.topics.extend(known);

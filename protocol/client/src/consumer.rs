@@ -1,5 +1,6 @@
 //! A consumer with manual partition assignment.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -97,7 +98,7 @@ impl Consumer {
     pub fn assign_at(&mut self, offsets: BTreeMap<TopicPartition, i64>, reset: Option<StartOffset>) {
         let position_at = |fetch_offset| Position { fetch_offset, end_offset: None };
         self.positions =
-            offsets.into_iter().map(|(topic_partition, offset)| (topic_partition, position_at(offset))).collect();
+            offsets.into_iter().map(|(topic_partition, offset)| (topic_partition, position_at(offset))).collect_map();
         self.reset = reset;
         self.buffered.clear();
         (self.fetches, self.chunks) = (JoinSet::new(), mpsc::channel(1));
@@ -115,7 +116,7 @@ impl Consumer {
     pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
         let fetched =
             self.positions.iter().map(|(topic_partition, position)| (topic_partition.clone(), position.fetch_offset));
-        let mut positions: BTreeMap<_, _> = fetched.collect();
+        let mut positions = fetched.collect_map();
         for record in self.buffered.iter().rev() {
             positions.insert(TopicPartition::new(record.topic.clone(), record.partition), record.offset);
         }

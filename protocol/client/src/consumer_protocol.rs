@@ -1,6 +1,7 @@
 //! Group membership in the consumer protocol (KIP-848). The coordinator assigns partitions, and ConsumerGroupHeartbeat
 //! is used to join, stay in the group, acknowledge assignments and leave.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -150,5 +151,5 @@ fn parse_assignment(assignment: Assignment) -> PartitionsByTopicId {
         partitions.sort_unstable();
         partitions
     };
-    assignment.topic_partitions.into_iter().map(|topic| (topic.topic_id, sorted(topic.partitions))).collect()
+    assignment.topic_partitions.into_iter().map(|topic| (topic.topic_id, sorted(topic.partitions))).collect_map()
 }

@@ -1,5 +1,6 @@
 //! Sending a Fetch request to one broker, and decoding the records in the response as the consumer takes them.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -281,7 +282,9 @@ pub fn to_fetched(topic_partition: &TopicPartition, batch: &Batch<'_>, record: &
         key: record.key.map(Bytes::copy_from_slice),
         value: record.value.map(Bytes::copy_from_slice),
         headers: record.headers.iter().map(header).collect(),
-        binary_header_names: binary_names.map(|(index, header)| (index, Bytes::copy_from_slice(header.key))).collect(),
+        binary_header_names: binary_names
+            .map(|(index, header)| (index, Bytes::copy_from_slice(header.key)))
+            .collect_map(),
     }
 }
 
@@ -298,7 +301,7 @@ pub struct AbortedTransactions {
 impl AbortedTransactions {
     /// Creates a tracker from the aborted transactions of a Fetch response.
     pub fn new(mut aborted: Vec<AbortedTransaction>) -> AbortedTransactions {
-        aborted.sort_by_key(|transaction| Reverse(transaction.first_offset));
+        aborted.order_by_key(|transaction| Reverse(transaction.first_offset));
         AbortedTransactions { upcoming: aborted, aborted_producers: BTreeSet::new() }
     }
 

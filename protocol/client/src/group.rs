@@ -2,6 +2,7 @@
 //!
 //! The member revokes all its partitions before every rebalance (eager rebalancing).
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -171,7 +172,7 @@ impl GroupConsumer {
         let positions = self.consumer.positions();
         let changed =
             |(topic_partition, offset): &(TopicPartition, i64)| self.committed.get(topic_partition) != Some(offset);
-        let changed: BTreeMap<_, _> = positions.into_iter().filter(changed).collect();
+        let changed = positions.into_iter().filter(changed).collect_map();
         self.commit_at(changed).await
     }
 
@@ -354,7 +355,7 @@ impl GroupConsumer {
             }
         }
         let committed =
-            committed.into_iter().map(|(topic_partition, committed)| (topic_partition, committed.offset)).collect();
+            committed.into_iter().map(|(topic_partition, committed)| (topic_partition, committed.offset)).collect_map();
         self.start_consuming(assigned, committed).await?;
         Ok(true)
     }

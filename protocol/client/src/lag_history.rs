@@ -1,5 +1,6 @@
 //! Reconstructs a group's past lag from the commits in `__consumer_offsets`.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -30,7 +31,7 @@ impl CommitHistory {
         CommitHistory {
             group_id: group_id.to_owned(),
             sample_times_ms,
-            partitions: current.into_iter().map(history).collect(),
+            partitions: current.into_iter().map(history).collect_map(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Topic and partition metadata.
 
+use ordered::OrderBy;
 use std::sync::Arc;
 
 use protocol::messages::metadata::MetadataResponseTopic;
@@ -48,7 +49,7 @@ impl TopicMetadata {
             isr: partition.isr_nodes,
         });
         let mut partitions: Vec<_> = partitions.collect();
-        partitions.sort_by_key(|partition| partition.index);
+        partitions.order_by_key(|partition| partition.index);
         Ok(TopicMetadata { name, id: topic.topic_id, is_internal: topic.is_internal, partitions })
     }
 

@@ -1,6 +1,7 @@
 //! Finds the timestamp of the next unread record of each partition. Only batch headers are parsed, which limits
 //! precision but keeps the number of requests and bytes low.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -64,7 +65,7 @@ impl TimestampLookup {
     /// Processes the response to the last request.
     pub fn handle_response(&mut self, response: FetchResponse) {
         let names: BTreeMap<Uuid, Arc<str>> =
-            self.unresolved.iter().map(|(name, (id, _))| (*id, Arc::clone(name))).collect();
+            self.unresolved.iter().map(|(name, (id, _))| (*id, Arc::clone(name))).collect_map();
         let mut made_progress = false;
         for topic in response.responses {
             let name = if topic.topic_id.is_zero() { Some(&topic.topic) } else { names.get(&topic.topic_id) };

@@ -1,5 +1,6 @@
 //! The rules and requests of an offset reset, which the console and both command lines share.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::messages::alter_share_group_offsets::{
@@ -44,7 +45,7 @@ impl OffsetChange {
 
 /// The offsets that `changes` set.
 pub fn plan(changes: &[OffsetChange]) -> Plan {
-    changes.iter().map(|change| (TopicPartition::new(change.topic.as_str(), change.partition), change.to)).collect()
+    changes.iter().map(|change| (TopicPartition::new(change.topic.as_str(), change.partition), change.to)).collect_map()
 }
 
 /// The request that commits the offsets of a consumer group without members. It identifies topics by name.

@@ -1,5 +1,6 @@
 //! Offset lookup with ListOffsets: earliest, latest or by timestamp.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ pub async fn list_offsets(
     start: StartOffset,
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let timestamp = match start {
-        StartOffset::At(offset) => return Ok(partitions.iter().cloned().map(|p| (p, offset)).collect()),
+        StartOffset::At(offset) => return Ok(partitions.iter().cloned().map(|p| (p, offset)).collect_map()),
         StartOffset::Earliest => EARLIEST,
         StartOffset::Latest => LATEST,
         StartOffset::Time(timestamp_ms) => timestamp_ms.max(0),

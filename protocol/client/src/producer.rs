@@ -1,5 +1,6 @@
 //! The producer. Each request carries one batch per partition.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -179,7 +180,7 @@ impl Producer {
             .iter()
             .filter(|(_, records)| !records.is_empty())
             .map(|(partition, records)| (*partition, VecDeque::from([*records])))
-            .collect();
+            .collect_map();
         let mut written = BTreeMap::new();
         let mut retries = Retries::default();
         self.rejected.clear();
@@ -335,7 +336,7 @@ impl Producer {
         if self.acks == Acks::None {
             connection.send_without_response(&request, version).await?;
             let sent = ProduceAck { base_offset: -1, log_append_time_ms: -1 };
-            return Ok(partitions.into_iter().map(|partition| (partition, Ok(sent))).collect());
+            return Ok(partitions.into_iter().map(|partition| (partition, Ok(sent))).collect_map());
         }
         let response = connection.send_version(&request, version).await?;
         let responses = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
@@ -349,7 +350,7 @@ impl Producer {
                     ClientError::check(context, response.error_code, response.error_message).map(|()| written),
                 )
             })
-            .collect();
+            .collect_map();
         for partition in partitions {
             let missing =
                 || Err(ClientError::missing_partition(&TopicPartition::new(Arc::clone(&topic.name), partition)));

@@ -1,5 +1,6 @@
 //! Maps the tasks of a streams group (KIP-1071) to the partitions that they read.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::messages::streams_group_describe::{Assignment, DescribedGroup, Subtopology};
@@ -18,7 +19,12 @@ impl StreamsInputs {
             )
         };
         StreamsInputs(
-            group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten()).map(inputs).collect(),
+            group
+                .topology
+                .iter()
+                .flat_map(|topology| topology.subtopologies.iter().flatten())
+                .map(inputs)
+                .collect_map(),
         )
     }
 

@@ -4,6 +4,7 @@
 //! is expanded from the environment.
 
 use crate::{Mechanism, Secret};
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
@@ -26,7 +27,7 @@ impl JaasModule {
     /// The accounts of a PLAIN listener: `user_alice="secret"`.
     pub fn users(&self) -> BTreeMap<String, Secret> {
         let accounts = self.options.iter().filter_map(|(key, password)| Some((key.strip_prefix("user_")?, password)));
-        accounts.map(|(user, password)| (user.to_owned(), password.clone())).collect()
+        accounts.map(|(user, password)| (user.to_owned(), password.clone())).collect_map()
     }
 
     /// Returns Kafka's login module class for a mechanism.

@@ -139,7 +139,7 @@ async fn collect_votes(
             calls.spawn(async move { (id, call.await) });
         }
     }
-    let (mut granted, mut deadline) = (BTreeSet::from([handles.id]), Instant::now() + vote_timeout);
+    let (mut granted, mut deadline) = (ordered::set([handles.id]), Instant::now() + vote_timeout);
     while !is_quorum(membership.membership().get_joint_config(), |id| granted.contains(&id)) {
         let Ok(Some(Ok((id, response)))) = timeout_at(deadline, calls.join_next()).await else { return false };
         match response.map(|response| response.reply) {

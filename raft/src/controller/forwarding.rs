@@ -1,5 +1,6 @@
 //! Operations that only the leader can perform, forwarded to it from any node.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -226,7 +227,7 @@ impl Node {
         // A controller-only node sends no broker heartbeats, so its idle time is measured from its last response to
         // Raft replication.
         let mut idle_times: BTreeMap<i32, Duration> =
-            self.leader_lease.idle_times().into_iter().map(|(id, idle_time)| (node_id(id), idle_time)).collect();
+            self.leader_lease.idle_times().into_iter().map(|(id, idle_time)| (node_id(id), idle_time)).collect_map();
         idle_times.extend(self.broker_sessions.idle_times());
         let description = QuorumDescription::from_leader(handles, &idle_times);
         Reply::Described(QuorumDescription { clocks_ms: self.member_clocks_ms(handles), ..description })
@@ -246,7 +247,7 @@ impl Node {
         // A node whose disk was replaced is briefly a member twice. The newer member comes later and wins.
         let peers = membership.nodes().map(|(_, member)| member).filter(|member| clocks.counts(&member.directory_id));
         let peers = peers.map(|member| (member.node_id, clocks.now_ms(&member.directory_id)));
-        let by_node: BTreeMap<_, _> = peers.chain([(self.me.node_id, Some(own_ms))]).collect();
+        let by_node = peers.chain([(self.me.node_id, Some(own_ms))]).collect_map();
         by_node.into_iter().collect()
     }
 }

@@ -3,6 +3,7 @@
 //! The decision is made before openraft starts, from the reports of the node itself and of its peers, so a stale node never
 //! votes or leads based only on its own log. The functions here are pure; `startup.rs` carries the decision out.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use state::cluster::Removal;
@@ -85,7 +86,7 @@ impl NodeReport {
 
     fn is_sole_voter(&self) -> bool {
         let voters = self.status().voters.iter().flatten();
-        voters.map(|id| node_id(*id)).collect::<BTreeSet<_>>() == BTreeSet::from([self.member.node_id])
+        voters.map(|id| node_id(*id)).collect_set() == ordered::set([self.member.node_id])
     }
 }
 
@@ -218,7 +219,7 @@ fn decide_with_controller(inputs: &AdmissionInputs<'_>, controller: &NodeReport)
 /// unless some node committed entries that this log lacks, or a voter's last log position is unknown.
 fn rebuild(inputs: &AdmissionInputs<'_>, longest: &NodeReport) -> Result<AdmissionDecision, String> {
     let all = || inputs.peers.iter().chain([inputs.own]);
-    let voters: BTreeSet<RaftId> = longest.status().voters.iter().flatten().copied().collect();
+    let voters: BTreeSet<RaftId> = longest.status().voters.iter().flatten().copied().collect_set();
     let is_voter = |report: &&NodeReport| voters.iter().any(|id| node_id(*id) == report.member.node_id);
     let has_unknown_log_end = |report: &&NodeReport| {
         let is_member = longest.info.members.values().any(|member| member.directory_id == report.member.directory_id);

@@ -9,6 +9,7 @@
 //! Every node persists the cluster id and its directory id before the cluster is created, so a node that restarts
 //! during bootstrap keeps its identity.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -164,7 +165,7 @@ impl Node {
         Ok(Some(self.bootstrap_with(
             &cluster_id,
             round,
-            BTreeMap::from([(raft_id(self.me.node_id, 0), self.me.member())]),
+            ordered::map([(raft_id(self.me.node_id, 0), self.me.member())]),
         )))
     }
 
@@ -217,7 +218,7 @@ impl Node {
         let me = self.me.member();
         let others = round.responses.iter().map(|(peer, _)| peer.member());
         let members: BTreeMap<RaftId, Member> =
-            others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect();
+            others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect_map();
         if members.len() < count {
             let reason = "two entries in the list of nodes have the same node.id: give each node a unique node.id, and list \
                  each node once";

@@ -1,5 +1,6 @@
 //! Carries out an operator's [`QuorumChange`] on the active controller, and forwards it there from other nodes.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -128,7 +129,7 @@ impl Leader<'_> {
     }
 
     fn voters(&self) -> BTreeSet<RaftId> {
-        self.metrics.membership_config.voter_ids().collect()
+        self.metrics.membership_config.voter_ids().collect_set()
     }
 
     fn candidates(&self) -> Vec<Candidate> {

@@ -4,7 +4,6 @@
 //! detects the conditions under which the node must stop: its metadata image differs from the cluster's, it has been
 //! fenced by `ottla cluster recover`, or it has been removed from the cluster or replaced.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -132,7 +131,7 @@ pub(super) async fn compare_images(node: &Node, handles: &RaftHandles, round: &P
         return ImageComparison::Unknown;
     }
     let Some(own_hash) = node.image_hashes.hash_at(handles, index).await else { return ImageComparison::Unknown };
-    let mut hashes = BTreeMap::from([(node.me.node_id, own_hash)]);
+    let mut hashes = ordered::map([(node.me.node_id, own_hash)]);
     for (peer, _) in peers {
         let request = Request::ImageHash { index };
         let response =

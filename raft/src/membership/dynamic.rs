@@ -3,6 +3,7 @@
 //! A cluster switches to it, for good, when a node joins automatically, an operator adds or removes a voter, or a voter
 //! leaves. The leader then promotes observers and takes departing nodes out of the quorum, one step per call.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::ChangeMembers;
@@ -19,7 +20,7 @@ use crate::types::{Member, RaftId, node_id};
 /// Returns the leader and the members that have responded to it recently.
 pub(super) fn responsive_members(node: &Node, handles: &RaftHandles) -> BTreeSet<RaftId> {
     let recent = node.leader_lease.idle_times().into_iter().filter(|(_, idle)| *idle < node.lease_duration);
-    recent.map(|(id, _)| id).chain([handles.id]).collect()
+    recent.map(|(id, _)| id).chain([handles.id]).collect_set()
 }
 
 /// Describes the members to the voter planner.
@@ -75,7 +76,7 @@ pub(super) async fn remove_departed(
             continue;
         }
         let ids: BTreeSet<RaftId> =
-            membership.nodes().map(|(id, _)| *id).filter(|id| node_id(*id) == departing).collect();
+            membership.nodes().map(|(id, _)| *id).filter(|id| node_id(*id) == departing).collect_set();
         if image.is_draining(departing) {
             let command = Command::ChangeNodes(NodeChange::CompleteRemoval(departing));
             handles.proposals.propose(command).await.map_err(|error| error.to_string())?;
@@ -99,7 +100,7 @@ pub(super) fn is_voter_leaving(image: &Image, metrics: &Metrics) -> bool {
 /// outlives any of them.
 pub(super) fn flagged_members(metrics: &Metrics) -> BTreeMap<RaftId, Member> {
     let unflagged = metrics.membership_config.nodes().filter(|(_, member)| !member.is_dynamic);
-    unflagged.map(|(id, member)| (*id, Member { is_dynamic: true, ..member.clone() })).collect()
+    unflagged.map(|(id, member)| (*id, Member { is_dynamic: true, ..member.clone() })).collect_map()
 }
 
 /// Takes the next step toward the planned voters.

@@ -1,6 +1,7 @@
 //! The first step of `--join`: a node asks a known member for the cluster's controllers, and for an ID if it has none.
 //! A standalone node makes the same kind of contact to have a claim on its address confirmed.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -59,10 +60,10 @@ pub async fn contact_cluster(
         }
     };
     node.connections.record_addresses(&info);
-    let voters: BTreeSet<_> = info.status.voters.iter().flatten().collect();
+    let voters = info.status.voters.iter().flatten().collect_set();
     let voters = info.members.iter().filter(|(id, _)| voters.contains(id));
     let mut addresses: BTreeSet<Address> =
-        voters.filter_map(|(_, voter)| node.connections.advertised(&voter.directory_id)).collect();
+        voters.filter_map(|(_, voter)| node.connections.advertised(&voter.directory_id)).collect_set();
     addresses.insert(address.clone());
     let controllers = addresses.into_iter().map(|Address { host, port }| MemberAddress { node_id: None, host, port });
     let node_id = match needs_node_id {

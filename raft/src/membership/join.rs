@@ -1,7 +1,5 @@
 //! The leader's side of a join: the new node becomes a learner, which `voters.rs` may promote later.
 
-use std::collections::BTreeMap;
-
 use openraft::{ChangeMembers, ServerState};
 use state::cluster::{Command, MetadataVersion, NodeChange};
 
@@ -58,7 +56,7 @@ pub(crate) async fn handle_join(node: &Node, handles: &RaftHandles, mut member: 
             let join = Command::ChangeNodes(NodeChange::Join { node_id, wants_replicas });
             leader.propose(join).await.map_err(|error| error.message)?;
         }
-        raft_membership::change(handles, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await
+        raft_membership::change(handles, || ChangeMembers::AddNodes(ordered::map([(id, member.clone())]))).await
     };
     match joined.await {
         Ok(()) => {

@@ -1,5 +1,6 @@
 //! Polls the other nodes for their state, and reports what a starting node is waiting for.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::Ordering;
@@ -97,7 +98,7 @@ impl Node {
         let observers =
             membership.nodes().filter(|(id, member)| !voters.contains(id) && member.node_id != self.me.node_id);
         let addresses = observers.filter_map(|(_, member)| self.connections.advertised(&member.directory_id));
-        self.poll_addresses(addresses.collect(), self.connections.request_timeout / 2).await
+        self.poll_addresses(addresses.collect_set(), self.connections.request_timeout / 2).await
     }
 
     /// Returns the addresses to poll besides the configured ones, which may be out of date with dynamic membership.

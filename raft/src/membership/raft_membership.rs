@@ -1,5 +1,6 @@
 //! Reads and changes openraft's membership on the leader.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -82,7 +83,7 @@ pub(super) async fn set_voters(
 }
 
 pub(super) fn log_voters(voters: &BTreeSet<RaftId>) {
-    let voters: BTreeSet<i32> = voters.iter().copied().map(node_id).collect();
+    let voters: BTreeSet<i32> = voters.iter().copied().map(node_id).collect_set();
     tracing::info!(voters = ?Vec::from_iter(&voters), "metadata quorum voters changed");
 }
 

@@ -3,6 +3,7 @@
 //! A node that has never had a log bootstraps or joins a cluster (`bootstrap.rs`). Any other node polls its peers until
 //! `admission.rs` reaches a decision. Its log is not changed before that.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -169,7 +170,7 @@ impl Node {
             Ok(saved)
         });
         let members = stored.summary.membership.nodes().map(|(_, member)| member.node_id);
-        let others: NodeIds = members.filter(|node_id| *node_id != self.me.node_id).collect();
+        let others: NodeIds = members.filter(|node_id| *node_id != self.me.node_id).collect_set();
         let pending = saved.await?.unwrap_or(others);
         Ok(if has_secret { pending } else { NodeIds::new() })
     }

@@ -1,5 +1,6 @@
 //! Chooses the voters of a cluster with dynamic membership. The functions here are pure; `dynamic.rs` applies the result.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeSet;
 
 use crate::types::{RaftId, node_id};
@@ -55,18 +56,18 @@ pub(super) fn next_voters(members: &[Candidate]) -> Result<BTreeSet<RaftId>, Str
             false => member.is_ready && member.tenure == Tenure::Stays && member.promotion <= lowest_promotion,
         })
         .collect();
-    ranked.sort_by_key(|member| {
+    ranked.order_by_key(|member| {
         let promotion = (!member.is_voter).then_some(member.promotion);
         (promotion, member.tenure, !member.is_ready, !member.is_leader, node_id(member.id))
     });
     let limit = ranked.len().min(if is_any_leaving { voter_count } else { AUTOMATIC_VOTERS_MAX });
     let odd_count = limit.saturating_sub(1 - limit % 2);
     if !is_any_leaving && odd_count <= voter_count {
-        return Ok(voters().map(|voter| voter.id).collect());
+        return Ok(voters().map(|voter| voter.id).collect_set());
     }
     ranked.truncate(odd_count);
     check_majority_is_ready(&ranked)?;
-    Ok(ranked.iter().map(|member| member.id).collect())
+    Ok(ranked.iter().map(|member| member.id).collect_set())
 }
 
 /// The leader's next step toward [`next_voters`].
@@ -86,7 +87,8 @@ pub(super) enum Step {
 /// # Errors
 /// See [`next_voters`].
 pub(super) fn next_step(members: &[Candidate]) -> Result<Step, String> {
-    let voters: BTreeSet<RaftId> = members.iter().filter(|member| member.is_voter).map(|member| member.id).collect();
+    let voters: BTreeSet<RaftId> =
+        members.iter().filter(|member| member.is_voter).map(|member| member.id).collect_set();
     let mut next = next_voters(members)?;
     let Some(leader) = members.iter().find(|member| member.is_leader && !next.contains(&member.id)) else {
         return Ok(if next == voters { Step::Wait } else { Step::SetVoters(next) });
@@ -107,7 +109,7 @@ pub(super) fn next_step(members: &[Candidate]) -> Result<Step, String> {
 /// Returns the voters that a resigning leader asks to campaign.
 pub(super) fn successors(members: &[Candidate]) -> BTreeSet<RaftId> {
     let others = || members.iter().filter(|member| member.is_voter && !member.is_leader).map(|member| member.id);
-    electable_successors(members).unwrap_or_else(|| others().collect())
+    electable_successors(members).unwrap_or_else(|| others().collect_set())
 }
 
 /// Returns the other ready voters that stay the longest, if they can win an election with the leader's vote. The remaining
@@ -117,7 +119,8 @@ fn electable_successors(members: &[Candidate]) -> Option<BTreeSet<RaftId>> {
     let voters = || members.iter().filter(|member| member.is_voter);
     let ready = || voters().filter(|voter| voter.is_ready && !voter.is_leader);
     let tenure = ready().map(|voter| voter.tenure).min()?;
-    let successors: BTreeSet<RaftId> = ready().filter(|voter| voter.tenure == tenure).map(|voter| voter.id).collect();
+    let successors: BTreeSet<RaftId> =
+        ready().filter(|voter| voter.tenure == tenure).map(|voter| voter.id).collect_set();
     let votes = successors.len() + voters().filter(|voter| voter.is_leader).count();
     (votes * 2 > voters().count()).then_some(successors)
 }

@@ -6,6 +6,7 @@
 //! two. A node that returns with an empty disk replaces its earlier generation without waiting for the others. A member
 //! is never removed only because it is unresponsive.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,9 +74,11 @@ async fn reconcile(node: &Node, handles: &RaftHandles, metrics: &Metrics) -> Res
         // Finish a joint configuration left by a leader that was deposed during the change.
         return set_voters(node, handles, metrics, voters).await;
     }
-    let members: BTreeMap<RaftId, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
-    let moved: BTreeMap<RaftId, Member> =
-        members.iter().filter_map(|(id, member)| Some((*id, with_new_address(node, handles, *id, member)?))).collect();
+    let members: BTreeMap<RaftId, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect_map();
+    let moved: BTreeMap<RaftId, Member> = members
+        .iter()
+        .filter_map(|(id, member)| Some((*id, with_new_address(node, handles, *id, member)?)))
+        .collect_map();
     if !moved.is_empty() {
         change_if_current(node, handles, metrics, || ChangeMembers::SetNodes(moved.clone())).await?;
         for member in moved.values() {
@@ -86,8 +89,8 @@ async fn reconcile(node: &Node, handles: &RaftHandles, metrics: &Metrics) -> Res
     }
     let is_superseded_by = |id: &RaftId, other: &RaftId| members[id].node_id == members[other].node_id && id < other;
     let replaced: BTreeSet<RaftId> =
-        members.keys().filter(|id| members.keys().any(|other| is_superseded_by(id, other))).copied().collect();
-    let removable: BTreeSet<RaftId> = replaced.difference(voters).copied().collect();
+        members.keys().filter(|id| members.keys().any(|other| is_superseded_by(id, other))).copied().collect_set();
+    let removable: BTreeSet<RaftId> = replaced.difference(voters).copied().collect_set();
     if !removable.is_empty() {
         change_if_current(node, handles, metrics, || ChangeMembers::RemoveNodes(removable.clone())).await?;
         return Ok(ReconcileOutcome::Changed);
@@ -148,7 +151,7 @@ fn replace_superseded_voters(
         let newest = generations.map(|(id, _)| *id).max().unwrap_or(*voter);
         if has_caught_up(metrics, newest) { newest } else { *voter }
     };
-    let next_voters: BTreeSet<RaftId> = voters.iter().map(newest).collect();
+    let next_voters: BTreeSet<RaftId> = voters.iter().map(newest).collect_set();
     (next_voters != *voters).then_some(next_voters)
 }
 

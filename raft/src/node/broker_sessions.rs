@@ -1,6 +1,7 @@
 //! The broker sessions that the active controller tracks, shared by the tasks that receive heartbeats, detect failures
 //! and propose fencing.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -78,7 +79,7 @@ impl BrokerSessions {
     /// The time since each broker's last heartbeat; empty unless this node is the active controller.
     pub(crate) fn idle_times(&self) -> BTreeMap<i32, Duration> {
         let idle_times = self.with_sessions(|sessions, _| sessions.heartbeat_ages_ms()).unwrap_or_default();
-        idle_times.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect()
+        idle_times.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect_map()
     }
 
     /// Waits for a broker's heartbeat or disconnect that may require the controller to act, such as by fencing.

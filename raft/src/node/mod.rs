@@ -9,6 +9,7 @@ mod image_hashes;
 mod log_summary;
 mod probation;
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -254,7 +255,7 @@ impl Node {
             None => startup_summary,
         };
         let members: BTreeMap<RaftId, Member> =
-            log.membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
+            log.membership.nodes().map(|(id, member)| (*id, member.clone())).collect_map();
         let announced =
             |member: &Member| Some((member.directory_id.clone(), self.connections.advertised(&member.directory_id)?));
         let status = NodeStatus {
@@ -266,11 +267,11 @@ impl Node {
             applied_index: handles.map_or(0, |handles| handles.published.image().applied_index()),
             voters: log.membership.membership().get_joint_config().clone(),
             peer_positions: self.connections.peer_positions.positions(),
-            addresses: members.values().filter_map(announced).collect(),
+            addresses: members.values().filter_map(announced).collect_map(),
             removed: handles.map(|handles| removed_nodes(&handles.published.image(), &members)).unwrap_or_default(),
         };
         let mut nodes: Vec<Address> = self.connections.configured_voters().iter().map(Address::from).collect();
-        nodes.sort_unstable();
+        nodes.order();
         Some(NodeInfo {
             has_log: was_member || log.was_member(),
             cluster_id: self.cluster_id().cloned(),
@@ -331,7 +332,11 @@ impl Node {
 fn removed_nodes(image: &Image, members: &BTreeMap<RaftId, Member>) -> BTreeMap<i32, Removal> {
     let is_gone = |id: i32| !image.is_draining(id) && members.values().all(|member| member.node_id != id);
     let removal = |state: NodeState| state.removal.or(state.is_readmitted.then_some(Removal::Unregistered));
-    image.node_states().filter(|(id, _)| is_gone(*id)).filter_map(|(id, state)| Some((id, removal(state)?))).collect()
+    image
+        .node_states()
+        .filter(|(id, _)| is_gone(*id))
+        .filter_map(|(id, state)| Some((id, removal(state)?)))
+        .collect_map()
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! completion even if its caller is cancelled: openraft times out a message after 100 ms, so on a slow network no
 //! connection would otherwise ever be established.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io::{self, ErrorKind};
@@ -238,7 +239,7 @@ impl ConnectionPool {
     /// Allows dialing the addresses that `members` have in the metadata log.
     pub(crate) fn trust_addresses<'a>(&self, members: impl Iterator<Item = &'a Member>) {
         *lock(&self.stored) =
-            members.filter_map(|member| Some((member.directory_id.clone(), member.address.clone()?))).collect();
+            members.filter_map(|member| Some((member.directory_id.clone(), member.address.clone()?))).collect_map();
     }
 
     /// Returns the address that a member last advertised, or else its trusted address from the metadata log.

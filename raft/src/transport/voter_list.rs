@@ -1,5 +1,6 @@
 //! The configured voters: a fixed list, or the addresses behind one DNS name.
 
+use ordered::OrderBy;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
@@ -49,7 +50,7 @@ impl VoterList {
         if resolved.iter().any(SocketAddr::is_ipv4) {
             resolved.retain(SocketAddr::is_ipv4);
         }
-        resolved.sort_unstable();
+        resolved.order();
         resolved.dedup();
         let entry = |address: &SocketAddr| MemberAddress { node_id: None, host: address.ip().to_string(), port: *port };
         *lock(&self.entries) = resolved.iter().take(MEMBERS_MAX).map(entry).collect();

@@ -4,6 +4,7 @@
 //! slow disk yields larger groups rather than a longer queue. After an error it stops writing, because the kernel may
 //! have dropped the unflushed pages and report success for the next flush.
 
+use ordered::OrderBy;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -52,7 +53,7 @@ impl FlushState {
     /// The median duration of the last three flushes, so that a single stall does not count.
     pub(crate) fn flush_time(&self) -> Duration {
         let mut recent = self.recent;
-        recent.sort_unstable();
+        recent.order();
         recent[1]
     }
 }

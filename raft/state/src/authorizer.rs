@@ -5,6 +5,7 @@
 //! lookup yields all operations permitted on a resource.
 
 use core::net::IpAddr;
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{BitOr, BitOrAssign};
 
@@ -138,7 +139,7 @@ impl PatternIndex {
                 PatternType::Prefixed => prefixes.push((name, permissions)),
             }
         }
-        let lengths: BTreeSet<usize> = prefixes.iter().map(|(name, _)| name.len()).collect();
+        let lengths: BTreeSet<usize> = prefixes.iter().map(|(name, _)| name.len()).collect_set();
         Some(Box::new(PatternIndex {
             wildcard,
             literals: StringTable::new(literals),
@@ -231,7 +232,7 @@ impl Authorizer {
         });
         // Index one principal at a time, because a principal's `PendingAcls` take several times the memory of its
         // finished index.
-        acls.sort_unstable_by_key(|acl| acl.principal.as_str());
+        acls.order_by_key(|acl| acl.principal.as_str());
         let (mut principals, mut any_principal) = (BTreeMap::<&str, AclIndex>::new(), AclIndex::default());
         for acls in acls.chunk_by(|a, b| a.principal == b.principal) {
             match acls[0].principal.as_str() {

@@ -1,5 +1,7 @@
 //! An immutable hash table with string keys.
 
+use ordered::OrderBy;
+
 /// An immutable hash table whose entries are sorted by bucket, with about one bucket per entry.
 #[derive(Debug)]
 pub(crate) struct StringTable<V> {
@@ -24,7 +26,7 @@ impl<V> StringTable<V> {
         let buckets = texts.len().next_power_of_two();
         let entry = |(key, value): (&str, V)| Entry { hash: hash(key.as_bytes()), key: key.as_bytes().into(), value };
         let mut entries: Vec<Entry<V>> = texts.into_iter().map(entry).collect();
-        entries.sort_by_key(|entry| bucket(entry.hash, buckets));
+        entries.order_by_key(|entry| bucket(entry.hash, buckets));
         let mut bucket_starts = vec![0; buckets + 1];
         for entry in &entries {
             bucket_starts[bucket(entry.hash, buckets) + 1] += 1;

@@ -1,5 +1,6 @@
 //! Where an import puts Ottla's files, and how to read those of Kafka.
 
+use ordered::OrderBy;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -86,7 +87,7 @@ pub(crate) fn list(dir: &Path) -> Result<Option<Vec<String>>> {
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect::<io::Result<Vec<_>>>()
     });
     let mut names = if_exists(names).map_err(io_error("list", dir))?;
-    names.iter_mut().for_each(|names| names.sort_unstable());
+    names.iter_mut().for_each(|names| names.order());
     Ok(names)
 }
 

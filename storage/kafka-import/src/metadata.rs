@@ -1,5 +1,6 @@
 //! The state that Kafka's metadata records add up to.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -148,8 +149,9 @@ impl Metadata {
                 self.credentials.entry(removed.name).or_default().remove(&removed.mechanism);
             }
             MetadataRecord::ClientQuota(quota) => {
-                let entity =
-                    QuotaEntity(quota.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect());
+                let entity = QuotaEntity(
+                    quota.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect_map(),
+                );
                 let values = self.quotas.entry(entity).or_default();
                 if quota.remove {
                     values.remove(&quota.key)

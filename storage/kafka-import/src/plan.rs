@@ -1,5 +1,6 @@
 //! Decides whether a directory can be imported, and what the result will be.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -77,7 +78,7 @@ impl Plan {
 
     fn check_cluster(&self) -> Result<()> {
         let (topics, node_id) = (|| self.metadata.topics.values(), self.source.node_id);
-        let mut nodes: BTreeSet<i32> = metadata_log::voters(&self.source.path)?.into_iter().collect();
+        let mut nodes: BTreeSet<i32> = metadata_log::voters(&self.source.path)?.into_iter().collect_set();
         nodes.extend(&self.metadata.nodes);
         nodes.extend(topics().flat_map(|topic| topic.partitions.values()).flat_map(|partition| &partition.replicas));
         if nodes.iter().any(|id| *id != node_id) {
@@ -112,7 +113,7 @@ impl Plan {
                 "{partition}: Kafka was killed; {bytes} bytes of an incomplete write at offset {offset} are left out"
             ));
         }
-        let known: BTreeSet<String> = self.logs.iter().map(|log| log.partition.to_string()).collect();
+        let known: BTreeSet<String> = self.logs.iter().map(|log| log.partition.to_string()).collect_set();
         for name in layout::list(&self.source.path)?.unwrap_or_default() {
             let is_expected = known.contains(&name)
                 || [METADATA_LOG, IGNORED_BY_KAFKA].contains(&name.as_str())

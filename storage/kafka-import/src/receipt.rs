@@ -1,5 +1,6 @@
 //! Records the state in which Kafka was imported, and keeps Ottla from running if Kafka has continued from there.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -38,7 +39,7 @@ impl Receipt {
             });
             (log.partition.to_string(), last)
         });
-        Receipt { metadata_position: plan.metadata_position.clone(), partitions: partitions.collect() }
+        Receipt { metadata_position: plan.metadata_position.clone(), partitions: partitions.collect_map() }
     }
 
     /// A missing or damaged receipt matches no state of Kafka.

@@ -11,6 +11,7 @@ pub(crate) mod mmap;
 pub(crate) mod syncfs;
 pub(crate) mod zero_copy;
 
+use ordered::OrderBy;
 use std::fmt;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
@@ -190,7 +191,7 @@ impl Disk for OsDisk {
                 names.push((name, entry.file_type()?.is_dir()));
             }
         }
-        names.sort_unstable();
+        names.order();
         Ok(names)
     }
 

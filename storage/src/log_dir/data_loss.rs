@@ -3,6 +3,7 @@
 //! Detection changes nothing on disk, so it finds the same loss after every restart. The evidence is erased only by
 //! [`LogDir::trim_to_intact`], [`LogDir::accept_loss`] and [`LogDir::set_aside_damaged`].
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, Read, Write};
 use std::ops::ControlFlow;
@@ -79,7 +80,7 @@ impl LogDir {
     /// The partitions that had a directory and are not among `present`. The topic id is `None` where it was not recorded.
     pub fn missing_partitions(&self, present: &BTreeSet<TopicPartition>) -> Vec<PartitionDir> {
         let recorded = [self.shared.inventory.partitions(), self.shared.checkpoints.partitions()].concat();
-        let absent: BTreeSet<_> = recorded.into_iter().filter(|partition| !present.contains(partition)).collect();
+        let absent = recorded.into_iter().filter(|partition| !present.contains(partition)).collect_set();
         absent.iter().filter_map(|partition| self.expected_dir(partition)).collect()
     }
 

@@ -1,6 +1,7 @@
 //! Copies that a replica keeps outside its log: a damaged log that is being fetched again, and committed records that
 //! were truncated after an unclean leader election.
 
+use ordered::OrderBy;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -47,7 +48,7 @@ pub struct DamagedCopy {
 fn list_copies(disk: &dyn Disk, root: &Path, suffix: &str) -> Result<Vec<DamagedCopy>, StorageError> {
     let mut names = disk.list(root).map_err(StorageError::io("list", root))?;
     names.retain(|(name, is_dir)| *is_dir && is_aside_name(name, suffix));
-    names.sort();
+    names.order();
     let copy = |(name, _): (String, bool)| {
         Some(DamagedCopy { partition: parse_dir_name(name.rsplit_once('.')?.0)?, path: root.join(name) })
     };

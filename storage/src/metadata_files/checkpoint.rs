@@ -3,6 +3,7 @@
 //! Offset checkpoints end with a checksum line, which Kafka parses as an entry for an unknown partition. Without the
 //! checksum, one flipped bit in a log start offset would delete records on every replica.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -339,7 +340,7 @@ fn parse_offsets(path: &Path, rows: &[String]) -> Offsets {
         );
         return Offsets::new();
     }
-    rows.iter().filter_map(|row| parse_offset(row)).filter(|(partition, _)| partition.index >= 0).collect()
+    rows.iter().filter_map(|row| parse_offset(row)).filter(|(partition, _)| partition.index >= 0).collect_map()
 }
 
 fn checksum_row(rows: &[String]) -> String {

@@ -13,6 +13,7 @@
 //! The first line is a checksum of the file's identity, so that a lost or replaced inventory can be told from one with few
 //! entries (`log_dir/incarnations.rs`). Earlier releases skip that line.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -73,7 +74,7 @@ impl Inventory {
     pub(crate) fn open(disk: &dyn Disk, dir: &Path) -> Result<Inventory, StorageError> {
         let path = dir.join(FILE);
         let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
-        let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
+        let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect_map();
         let file = (!content.is_empty()).then(|| disk.open(&path, false));
         let file = file.transpose().map_err(StorageError::io("open", &path))?;
         let lines = file.and_then(|file| content.strip_prefix(identity_line(&*file).as_bytes()));

@@ -6,6 +6,7 @@
 //! which recovery can resume (`segment/restart_point.rs`), or else with its own offset. Either shows that it belongs to its
 //! name. Files of Kafka and of earlier releases may have neither.
 
+use ordered::OrderBy;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::path::Path;
@@ -100,7 +101,7 @@ impl ProducerStates {
     pub(crate) fn decode(&mut self, offset: i64, file: &[u8]) -> Option<Option<RestartPoint>> {
         let (mut entries, point) = parse(offset, file)?;
         // Keep all producers with an open transaction, then the most recently seen up to the limit.
-        entries.sort_by_key(|(_, producer)| Reverse((producer.txn_first_offset.is_some(), producer.last_seen_ms)));
+        entries.order_by_key(|(_, producer)| Reverse((producer.txn_first_offset.is_some(), producer.last_seen_ms)));
         let limit = self.limit;
         let is_retained = |(rank, (_, producer)): &(usize, (i64, ProducerEntry))| {
             *rank < limit || producer.txn_first_offset.is_some()

@@ -1,5 +1,6 @@
 //! Reads one partition's segments and chooses which of them to keep.
 
+use ordered::OrderBy;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -208,7 +209,7 @@ impl SegmentFile {
 /// Sorts the segments and returns those to keep. A segment is added to `set_aside` instead if it has no intact first
 /// batch, is an incomplete result of compaction, or overlaps a compacted segment that replaces it.
 fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAside>) -> Vec<SegmentFile> {
-    segments.sort_by_key(|segment| (segment.base_offset, !segment.name.ends_with(SWAP_SUFFIX)));
+    segments.order_by_key(|segment| (segment.base_offset, !segment.name.ends_with(SWAP_SUFFIX)));
     let mut distinct: Vec<SegmentFile> = Vec::new();
     for segment in segments {
         let overlaps =

@@ -10,7 +10,8 @@
 mod analysis;
 mod epochs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use ordered::CollectOrdered;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -82,7 +83,7 @@ pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Stor
         Ok((partition.clone(), PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?))
     };
     let analyses = partitions(disk, data_dir, &checkpoints)?.into_iter().map(analyze);
-    let mut analyses = analyses.collect::<Result<BTreeMap<_, _>, StorageError>>()?;
+    let mut analyses = analyses.try_collect_map::<_, _, StorageError>()?;
     replay::visit_entries(disk, data_dir, |destination, batches| {
         let partition = TopicPartition { topic: destination.topic.into(), index: destination.partition };
         if let Some(analysis) = analyses.get_mut(&partition) {
@@ -131,7 +132,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
     // loss, so they open empty.
     let inventory = Inventory::open(disk, data_dir)?;
     let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
-    let present: BTreeSet<_> = names.iter().filter_map(|(name, _)| parse_dir_name(name)).collect();
+    let present = names.iter().filter_map(|(name, _)| parse_dir_name(name)).collect_set();
     for missing in inventory.partitions().iter().filter(|partition| !present.contains(partition)) {
         inventory.mark_removed(disk, missing);
     }
@@ -147,7 +148,7 @@ fn partitions(
 ) -> Result<BTreeSet<TopicPartition>, StorageError> {
     let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
     let dirs = names.iter().filter(|(_, is_dir)| *is_dir).filter_map(|(name, _)| parse_dir_name(name));
-    Ok(dirs.chain(checkpoints.partitions()).collect())
+    Ok(dirs.chain(checkpoints.partitions()).collect_set())
 }
 
 /// Removes the files that recovery rebuilds from the segments. A producer snapshot is kept unless its offset is beyond

@@ -46,6 +46,7 @@ mod streams;
 mod tests;
 mod topic_metadata;
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -436,7 +437,7 @@ impl Machine for GroupCoordinator {
             }),
             GroupRequest::DeleteGroups(group_ids) => self.delete_groups(now, reply_to, group_ids),
             GroupRequest::TopicsDeleted(topics) => self.with_share_groups(now, reply_to, |shared, groups, ctx| {
-                shared.on_topics_deleted(&topics.iter().map(|(_, topic_id)| *topic_id).collect(), ctx);
+                shared.on_topics_deleted(&topics.iter().map(|(_, topic_id)| *topic_id).collect_set(), ctx);
                 commit::delete_topic_offsets(groups, &topics, ctx);
                 GroupResponse::TopicsDeleted
             }),

@@ -1,5 +1,6 @@
 //! A group's committed offsets and the pending offsets of open transactions.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::Uuid;
@@ -88,8 +89,8 @@ impl GroupOffsets {
         };
         let is_other_topic = |value: &OffsetValue| !value.topic_id.is_zero() && value.topic_id != topic_id;
         let recreated = offsets().filter(|(_, committed)| is_other_topic(&committed.value));
-        let recreated: BTreeSet<i32> = recreated.map(|(partition, _)| *partition).collect();
-        offsets().map(|(partition, _)| *partition).filter(|partition| !recreated.contains(partition)).collect()
+        let recreated: BTreeSet<i32> = recreated.map(|(partition, _)| *partition).collect_set();
+        offsets().map(|(partition, _)| *partition).filter(|partition| !recreated.contains(partition)).collect_set()
     }
 
     /// Whether this producer's open transaction may change this offset.
@@ -159,7 +160,7 @@ fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: SequencedO
         }
         None => {
             *bytes += topic_bytes(topic);
-            offsets.insert(topic.to_owned(), BTreeMap::from([(partition, committed)]));
+            offsets.insert(topic.to_owned(), ordered::map([(partition, committed)]));
             true
         }
     }

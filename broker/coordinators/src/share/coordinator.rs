@@ -4,6 +4,7 @@
 //! the leader epoch, and an operator's reset raises the state epoch. A change is logged as a snapshot, or as an update
 //! if the state is fragmented. Each update since a snapshot has a key of its own, so the topic can be compacted.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
@@ -220,7 +221,9 @@ impl Machine for ShareCoordinator {
             ShareRequest::Partition(key, operation) => {
                 ShareResponse::Partition(self.operate(now, key, operation, &mut out.records))
             }
-            ShareRequest::ListTopics => ShareResponse::Topics(self.partitions.keys().map(|key| key.topic_id).collect()),
+            ShareRequest::ListTopics => {
+                ShareResponse::Topics(self.partitions.keys().map(|key| key.topic_id).collect_set())
+            }
             ShareRequest::ListArchiving => {
                 let is_archiving = |snapshot: &Snapshot| snapshot.state.delivery.summary().dead_lettering > 0;
                 let found = self.partitions.iter().filter(|(_, snapshot)| is_archiving(snapshot));

@@ -1,5 +1,6 @@
 //! Checks a new schema for compatibility with the existing versions of a subject.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use schemas::json_parser::Value;
@@ -155,7 +156,7 @@ fn format_difference(kind: SchemaKind, difference: &Difference, [reader, writer]
 }
 
 fn reserved_field_violations(new: &Definition, old: Option<&Definition>) -> Vec<String> {
-    let reserved: BTreeSet<&str> = reserved_names(new).collect();
+    let reserved: BTreeSet<&str> = reserved_names(new).collect_set();
     let removed = old.into_iter().flat_map(reserved_names).filter(|name| !reserved.contains(name));
     let removed = removed.map(|name| {
         let suffix = "removed from its metadata which is present in the old schema's metadata.";
@@ -179,7 +180,7 @@ fn top_level_fields(definition: &Definition) -> BTreeSet<String> {
     match definition.schema_type {
         SchemaType::Supported(SchemaKind::Avro) => {
             let fields = document.and_then(|document| document.get("fields")?.as_array()).unwrap_or_default();
-            fields.iter().filter_map(|field| field.get("name")?.as_str()).map(str::to_owned).collect()
+            fields.iter().filter_map(|field| field.get("name")?.as_str()).map(str::to_owned).collect_set()
         }
         SchemaType::Supported(SchemaKind::Protobuf) => {
             // Scan the lines instead of parsing: the stored text has one field per line, indented by two spaces per
@@ -190,11 +191,11 @@ fn top_level_fields(definition: &Definition) -> BTreeSet<String> {
             let message_lines = definition.text.lines().skip_while(|line| !is_message(line)).skip(1);
             let lines = message_lines.take_while(|line| *line != "}");
             let fields = lines.filter(|line| !line.starts_with("   ") && !line.starts_with("  option "));
-            fields.filter_map(|line| line.split_once(" = ")?.0.rsplit(' ').next()).map(str::to_owned).collect()
+            fields.filter_map(|line| line.split_once(" = ")?.0.rsplit(' ').next()).map(str::to_owned).collect_set()
         }
         _ => {
             let properties = document.and_then(|document| document.get("properties")).map(Value::members);
-            properties.unwrap_or_default().iter().map(|(name, _)| name.clone()).collect()
+            properties.unwrap_or_default().iter().map(|(name, _)| name.clone()).collect_set()
         }
     }
 }

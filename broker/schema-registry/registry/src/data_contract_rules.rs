@@ -1,6 +1,7 @@
 //! Data contract rules that clients run on records, such as encryption, validation and migration. The registry only
 //! validates and stores them.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -64,7 +65,7 @@ impl Rule {
             kind: enum_field(fields, "kind", &KINDS)?.unwrap_or("TRANSFORM"),
             mode: enum_field(fields, "mode", &modes)?.unwrap_or("WRITEREAD"),
             rule_type: fields.text("type")?,
-            tags: fields.list("tags")?.iter().map(|tag| text(tag, "a tag")).collect::<Result<_, _>>()?,
+            tags: fields.list("tags")?.iter().map(|tag| text(tag, "a tag")).try_collect_set()?,
             params,
             expr: fields.text("expr")?,
             on_success: fields.text("onSuccess")?,
@@ -188,7 +189,7 @@ impl RuleSet {
             (older, newer) => return newer.or(older),
         };
         let merge = |older: Vec<Rule>, newer: Vec<Rule>| {
-            let names: BTreeSet<Option<String>> = newer.iter().map(|rule| rule.name.clone()).collect();
+            let names: BTreeSet<Option<String>> = newer.iter().map(|rule| rule.name.clone()).collect_set();
             older.into_iter().filter(|rule| !names.contains(&rule.name)).chain(newer).collect()
         };
         Some(RuleSet {

@@ -1,5 +1,6 @@
 //! User-defined schema metadata.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -27,7 +28,7 @@ impl Metadata {
         let mut metadata = Metadata::default();
         for (path, tags) in fields.object("tags")?.map_or(&[][..], Fields::members) {
             let tags = items(tags, path)?;
-            let tags = tags.iter().map(|tag| text(tag, "a tag")).collect::<Result<_, _>>()?;
+            let tags = tags.iter().map(|tag| text(tag, "a tag")).try_collect_set()?;
             metadata.tags.insert(path.clone(), tags);
         }
         for (name, value) in fields.object("properties")?.map_or(&[][..], Fields::members) {

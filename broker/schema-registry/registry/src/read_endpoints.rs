@@ -11,6 +11,7 @@ use crate::stored_schema::{Definition, Guid, Reference};
 use crate::subject::{DEFAULT_CONTEXT, QualifiedName, normalized, qualify_relative_to};
 use crate::version_param::VersionId;
 use crate::version_response::VersionView;
+use ordered::OrderBy;
 
 impl Registry {
     /// Finds a version of a subject. An unqualified subject is also searched for in the other contexts.
@@ -59,7 +60,7 @@ impl Registry {
                 let referrers = self.store.referrers(&subject, version.number, query.is_true("deleted"));
                 let mut ids: Vec<(&str, u32)> =
                     referrers.map(|(name, version)| (QualifiedName::parse(name).context, version.id)).collect();
-                ids.sort_unstable();
+                ids.order();
                 ids.dedup();
                 let ids = query.page(SCHEMAS_MAX)?.apply(ids.into_iter().map(|(_, id)| id));
                 Ok(Response::json(list(ids)))

@@ -1,5 +1,6 @@
 //! Parses and validates the schema in a register, lookup or compatibility request.
 
+use ordered::OrderBy;
 use std::sync::Arc;
 
 use schemas::json_parser::Value;
@@ -148,7 +149,7 @@ impl Registry {
             }
         }
         if normalize {
-            references.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
+            references.order_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
             let mut distinct: Vec<Reference> = Vec::with_capacity(references.len());
             references.into_iter().for_each(|reference| {
                 if !distinct.contains(&reference) {

@@ -1,5 +1,6 @@
 //! Adds, removes and searches for tags embedded in schema text.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use schemas::{SchemaError, Strictness, TaggedEntity};
@@ -67,7 +68,7 @@ impl Registry {
         if query.get("findTags").is_none() {
             return Ok(view);
         }
-        let wanted: BTreeSet<&str> = query.all("findTags").collect();
+        let wanted: BTreeSet<&str> = query.all("findTags").collect_set();
         let is_wanted = |tag: &String| wanted.contains("*") || wanted.contains(tag.as_str());
         let schema = self.schemas.schema(&self.store, &view.subject, &view.definition);
         let tags =
@@ -137,7 +138,7 @@ impl Registry {
         };
         let before = before.filter(|version| version.is_live()).and_then(|version| version.definition.rules.as_deref());
         let names = removed.unwrap_or_default().iter().map(|name| text(name, "a rule's name"));
-        let names: BTreeSet<String> = names.collect::<Result<_, _>>()?;
+        let names: BTreeSet<String> = names.try_collect_set()?;
         Ok(RuleSet::merged(before.cloned(), merged).map(|rules| rules.without(&names)))
     }
 }

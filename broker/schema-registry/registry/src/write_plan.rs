@@ -6,6 +6,7 @@ use crate::store::Store;
 use crate::subject::QualifiedName;
 use crate::topic_records::{self, Key};
 use crate::{Outcome, Record};
+use ordered::OrderBy;
 
 /// The pending changes of one request.
 #[derive(Debug, Default)]
@@ -60,7 +61,7 @@ impl WritePlan {
     pub(crate) fn into_records(mut self, store: &Store) -> Vec<Record> {
         let mut scopes: Vec<String> =
             self.removed_versions.iter().map(|(subject, _)| QualifiedName::parse(subject).scope()).collect();
-        scopes.sort_unstable();
+        scopes.order();
         scopes.dedup();
         scopes.retain(|scope| Some(scope) != self.ids_scope.as_ref());
         let removed_versions: Vec<(&str, u32)> =

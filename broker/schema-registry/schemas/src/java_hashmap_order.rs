@@ -1,5 +1,6 @@
 //! Reproduces the iteration order of Java's `HashMap`, which determines the order of Confluent's messages.
 
+use ordered::OrderBy;
 use std::collections::HashSet;
 use std::hash::Hash;
 
@@ -35,7 +36,7 @@ pub(crate) fn map_order<K: JavaHash>(keys: Vec<K>) -> Vec<K> {
 pub(crate) fn member_order(members: &[(String, Value)]) -> Vec<&(String, Value)> {
     let buckets = bucket_count(members.len(), BUCKETS_MIN);
     let mut members: Vec<_> = members.iter().collect();
-    members.sort_by_cached_key(|(name, _)| bucket_index(name.as_str(), buckets));
+    members.order_by_cached_key(|(name, _)| bucket_index(name.as_str(), buckets));
     members
 }
 
@@ -58,7 +59,7 @@ fn bucket_count(keys: usize, mut buckets: usize) -> usize {
 }
 
 fn sorted<K: JavaHash>(mut keys: Vec<K>, buckets: usize) -> Vec<K> {
-    keys.sort_by_cached_key(|key| bucket_index(*key, buckets));
+    keys.order_by_cached_key(|key| bucket_index(*key, buckets));
     keys
 }
 

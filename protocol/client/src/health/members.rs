@@ -1,5 +1,6 @@
 //! Health check of cluster membership: the active controller and fenced brokers.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::messages::describe_cluster::DescribeClusterBroker;
@@ -24,7 +25,7 @@ pub fn time_since_contact(quorum: &PartitionData) -> BTreeMap<i32, i64> {
     let leader = quorum.current_voters.iter().find(|voter| voter.replica_id == quorum.leader_id);
     let now_ms = leader.map_or(-1, |leader| leader.last_fetch_timestamp);
     let known = members.filter(|member| now_ms >= 0 && member.last_fetch_timestamp >= 0);
-    known.map(|member| (member.replica_id, (now_ms - member.last_fetch_timestamp).max(0))).collect()
+    known.map(|member| (member.replica_id, (now_ms - member.last_fetch_timestamp).max(0))).collect_map()
 }
 
 /// Checks that there is a controller and warns about each fenced broker in `brokers`.

@@ -1,5 +1,6 @@
 //! Reports, for each node, what data or availability the cluster would lose if that node alone failed.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::messages::describe_cluster::DescribeClusterBroker;
@@ -126,7 +127,7 @@ impl Topology<'_> {
     /// The ids of all brokers and voters.
     pub(super) fn nodes(&self) -> BTreeSet<i32> {
         let brokers = self.brokers.iter().map(|broker| broker.broker_id);
-        brokers.chain(self.voters.iter().map(|voter| voter.node_id)).collect()
+        brokers.chain(self.voters.iter().map(|voter| voter.node_id)).collect_set()
     }
 
     /// Returns one finding per node, which is ok only if the node's failure would lose neither data nor availability.

@@ -1,5 +1,6 @@
 //! Health check of partitions: offline, below `min.insync.replicas`, or under-replicated.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -51,13 +52,13 @@ pub fn problem_groups(
     min_isrs: &BTreeMap<String, usize>,
     since_contact_ms: &BTreeMap<i32, i64>,
 ) -> Vec<ProblemGroup> {
-    let serving: BTreeSet<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
+    let serving: BTreeSet<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect_set();
     let mut found: BTreeMap<PartitionProblem, (Vec<String>, BTreeSet<i32>)> = BTreeMap::new();
     let mut first_offline = None;
     // Put user topics before internal ones: a finding names only the first few partitions, and user topics matter most
     // to the reader.
     let mut topics: Vec<_> = metadata.topics.iter().collect();
-    topics.sort_by_key(|topic| topic.is_internal || is_internal(topic.name.as_deref().unwrap_or_default()));
+    topics.order_by_key(|topic| topic.is_internal || is_internal(topic.name.as_deref().unwrap_or_default()));
     for topic in topics {
         let name = topic.name.as_deref().unwrap_or_default();
         let min_isr = min_isrs.get(name).copied().unwrap_or(1);

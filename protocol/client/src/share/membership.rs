@@ -1,5 +1,6 @@
 //! Membership in a share group: a background task sends heartbeats and publishes the member's assignment.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -130,7 +131,7 @@ impl Heartbeats {
         (self.connection, self.member_epoch) = (Some(connection), response.member_epoch);
         if let Some(assignment) = response.assignment {
             let topics = assignment.topic_partitions.into_iter();
-            self.assignment.send_replace(topics.map(|topic| (topic.topic_id, topic.partitions)).collect());
+            self.assignment.send_replace(topics.map(|topic| (topic.topic_id, topic.partitions)).collect_map());
         }
         let interval_ms = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0);
         Ok(Duration::from_millis(interval_ms).max(MIN_HEARTBEAT_INTERVAL))

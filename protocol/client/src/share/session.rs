@@ -3,6 +3,7 @@
 //! Each session has its own connection. After an error the connection is closed, which makes the broker release the
 //! member's records at once.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,7 +138,7 @@ impl Session {
         let partitions = response.responses.into_iter().flat_map(|topic| {
             topic.partitions.into_iter().map(move |data| ((topic.topic_id, data.partition_index), data))
         });
-        Ok(partitions.collect())
+        Ok(partitions.collect_map())
     }
 
     /// Builds a ShareFetch request. With `max_records` 0 it only acknowledges, so ShareAcknowledge is not needed.
@@ -156,10 +157,10 @@ impl Session {
             request.max_wait_ms = i32::try_from(wait.as_millis()).unwrap_or(i32::MAX);
             request.share_acquire_mode = RECORD_LIMIT;
         }
-        let listed: BTreeSet<_> = self.partitions.difference(&previous).chain(acknowledgements.0.keys()).collect();
+        let listed = self.partitions.difference(&previous).chain(acknowledgements.0.keys()).collect_set();
         // Listing a partition adds it to the session, also if it is listed only for its acknowledgements.
         let forgotten = previous.iter().chain(acknowledgements.0.keys()).filter(|key| !self.partitions.contains(key));
-        for (topic_id, partitions) in by_topic(forgotten.collect::<BTreeSet<_>>(), |key| key.1) {
+        for (topic_id, partitions) in by_topic(forgotten.collect_set(), |key| key.1) {
             request.forgotten_topics_data.push(ForgottenTopic { topic_id, partitions });
         }
         let partition = |key: &PartitionKey| FetchPartition {

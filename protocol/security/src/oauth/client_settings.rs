@@ -5,6 +5,7 @@ use super::sasl_client::BearerCredentials;
 use super::token_source::{Endpoint, TokenSource};
 use crate::{JaasModule, SettingLookup, TlsSettings};
 use http_client::{Authorization, basic_authorization};
+use ordered::CollectOrdered;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -119,7 +120,7 @@ fn unsecured_token_source(value: Lookup<'_>, module: Option<&JaasModule>) -> Res
         .map(|claim| claim.reveal().to_owned());
     if value("enable.sasl.oauthbearer.unsecure.jwt").is_some_and(|value| value == "true") {
         let mut config: BTreeMap<String, String> =
-            pairs(&value("sasl.oauthbearer.config").unwrap_or_default(), ' ').collect();
+            pairs(&value("sasl.oauthbearer.config").unwrap_or_default(), ' ').collect_map();
         subject = config.remove("principalClaimName").or(subject);
         lifetime = config.remove("lifeSeconds").or(lifetime);
         if let Some(user) = config.remove("principal") {
@@ -146,7 +147,7 @@ fn unsecured_token_source(value: Lookup<'_>, module: Option<&JaasModule>) -> Res
 fn options_with_prefix(module: Option<&JaasModule>, prefix: &str) -> BTreeMap<String, String> {
     let options = module.into_iter().flat_map(|module| &module.options);
     let options = options.filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value.reveal())));
-    options.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    options.map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map()
 }
 
 fn pairs(text: &str, separator: char) -> impl Iterator<Item = (String, String)> {

@@ -1,5 +1,6 @@
 //! The source of a key or certificates: a file, or PEM text in a setting.
 
+use ordered::OrderBy;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -126,6 +127,6 @@ fn pem_files(directory: &str) -> std::io::Result<Vec<PathBuf>> {
     let mut files =
         std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
     files.retain(|file| file.extension().is_some_and(|extension| extension == "crt" || extension == "pem"));
-    files.sort();
+    files.order();
     Ok(files)
 }

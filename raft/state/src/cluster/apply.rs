@@ -1,5 +1,6 @@
 //! Applies commands to the metadata image.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -128,6 +129,6 @@ impl Image {
 
     /// Returns the members of `ids` that are not registered brokers.
     pub(super) fn unknown_brokers(&self, ids: &[i32]) -> BTreeSet<i32> {
-        ids.iter().copied().filter(|id| !self.brokers.contains_key(id)).collect()
+        ids.iter().copied().filter(|id| !self.brokers.contains_key(id)).collect_set()
     }
 }

@@ -1,5 +1,6 @@
 //! Reads and changes the state of the backup in the metadata image.
 
+use ordered::CollectOrdered;
 use std::sync::Arc;
 
 use protocol::records::{MIRRORED_EPOCHS, is_mirrored_epoch};
@@ -231,7 +232,7 @@ impl Image {
             let id = PartitionId { topic_id: new.id, partition: *partition };
             self.partition_backups.insert(id, Arc::new(backup.clone()));
         }
-        let pending_brokers = new.assignments.iter().flatten().copied().collect();
+        let pending_brokers = new.assignments.iter().flatten().copied().collect_set();
         let restore = TopicRestore { point_key: source.point_key.clone(), source_id: source.topic_id, pending_brokers };
         self.topic_restores.insert(new.id, Arc::new(restore));
         Ok(())

@@ -1,7 +1,8 @@
 //! Per-partition commands: ISR changes, leader elections and reassignments.
 
+use ordered::CollectOrdered;
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{ErrorCode, Uuid};
 
@@ -104,7 +105,7 @@ impl Image {
         let ids: Vec<i32> = request.isr.iter().map(|member| member.broker_id).collect();
         let is_valid = ids.contains(&leader)
             && ids.iter().all(|id| partition.replicas.contains(id))
-            && ids.iter().collect::<BTreeSet<_>>().len() == ids.len();
+            && ids.iter().copied().collect_set().len() == ids.len();
         if partition.leader != leader || !is_valid {
             let message = format!(
                 "Broker {leader} proposed the ISR {ids:?}, but the partition has leader {} and replicas {:?}.",

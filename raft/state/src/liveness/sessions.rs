@@ -1,5 +1,6 @@
 //! The active controller's heartbeat sessions with the brokers.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
@@ -216,7 +217,7 @@ impl Sessions {
         let has_been_seen =
             |session: &Session| session.applied_index > 0 || session.target_state != TargetState::Fenced;
         let known = self.sessions.iter().filter(|(_, session)| has_been_seen(session));
-        known.map(|(id, session)| (*id, self.running_ms.saturating_sub(session.last_heartbeat_ms))).collect()
+        known.map(|(id, session)| (*id, self.running_ms.saturating_sub(session.last_heartbeat_ms))).collect_map()
     }
 
     /// Returns the highest metadata log index that all active brokers have applied. Unresponsive brokers are ignored,

@@ -1,5 +1,6 @@
 //! Finds the records whose objects are missing, have the wrong size, or are corrupt.
 
+use ordered::OrderBy;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 
@@ -102,7 +103,7 @@ impl Archive {
         for ancestor in ancestors {
             self.bucket().list(&format!("slices/{ancestor}"), &mut add).await?;
         }
-        inventory.sizes.sort_unstable();
+        inventory.sizes.order();
         Ok(inventory)
     }
 

@@ -1,5 +1,6 @@
 //! The generations and restore points in a bucket, and how the generations descend from each other.
 
+use ordered::OrderBy;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bucket::ObjectInfo;
@@ -61,7 +62,7 @@ impl Archive {
     async fn points_below(&self, directory: &str) -> Result<Vec<PointKey>, ArchiveError> {
         let mut points = Vec::new();
         self.bucket().list(directory, &mut |object| points.extend(PointKey::parse(&object.key))).await?;
-        points.sort();
+        points.order();
         Ok(points)
     }
 

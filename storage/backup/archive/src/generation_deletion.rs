@@ -1,5 +1,6 @@
 //! Deletes a whole generation, and describes what that would cost.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bucket::ObjectInfo;
@@ -105,12 +106,12 @@ impl Archive {
             Record::Topic { id, name, partitions, .. } if !is_internal(&name) => Some((id, partitions)),
             _ => None,
         };
-        let topics: BTreeMap<_, _> = self.metadata(&point).await?.into_iter().filter_map(user_topic).collect();
+        let topics = self.metadata(&point).await?.into_iter().filter_map(user_topic).collect_map();
         let offsets = |row: PartitionPoint| {
             let state = topics.get(&row.partition.topic_id)?.get(row.partition.partition as usize);
             let unclean_epoch = state.and_then(|state| state.unclean_epoch);
             Some((row.partition, Offsets { start: row.start_offset, end: row.end_offset, unclean_epoch }))
         };
-        Ok(self.partitions(&point).await?.into_iter().filter_map(offsets).collect())
+        Ok(self.partitions(&point).await?.into_iter().filter_map(offsets).collect_map())
     }
 }

@@ -3,6 +3,7 @@
 //! Start offsets and revisions only grow, and a deleted topic's ID is never reused in its generation. An object that the
 //! oldest retained point has left behind is therefore needed by no later point, so one point is read instead of all.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use deletion::Deletion;
@@ -132,7 +133,7 @@ impl Archive {
 
     pub(crate) async fn references(&self, key: &PointKey) -> Result<References, ArchiveError> {
         let point = self.point(&key.to_string()).await?;
-        let topic_ids = self.topic_names(&point).await?.into_keys().collect();
+        let topic_ids = self.topic_names(&point).await?.into_keys().collect_set();
         let (mut slices, mut shared_keys) = (BTreeMap::new(), BTreeSet::new());
         for partition in self.partitions(&point).await? {
             slices.insert(partition.partition, partition.backup);

@@ -1,5 +1,6 @@
 //! Typed, verified reads and writes of a bucket's objects.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -119,7 +120,7 @@ impl Archive {
     /// Returns the names of a point's topics by ID.
     pub async fn topic_names(&self, point: &RestorePoint) -> Result<BTreeMap<Uuid, String>, ArchiveError> {
         let topic = |record| if let Record::Topic { id, name, .. } = record { Some((id, name)) } else { None };
-        Ok(self.metadata(point).await?.into_iter().filter_map(topic).collect())
+        Ok(self.metadata(point).await?.into_iter().filter_map(topic).collect_map())
     }
 
     pub async fn partitions(&self, point: &RestorePoint) -> Result<Vec<PartitionPoint>, ArchiveError> {

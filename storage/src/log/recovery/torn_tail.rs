@@ -5,6 +5,7 @@
 //! only a prefix of its last write. A power loss can also leave holes, because sectors reach the disk in any order. A
 //! lost sector reads as zeros, or on some file systems as another file's old data.
 
+use ordered::OrderBy;
 use std::io::{self, Read};
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
@@ -144,7 +145,7 @@ impl<'a> InvalidTail<'a> {
             }
             let mut older: Vec<String> = self.disk.list(self.dir)?.into_iter().map(|(name, _)| name).collect();
             older.retain(|name| name.ends_with(COPY_SUFFIX));
-            older.sort();
+            older.order();
             for (newer_count, name) in older.iter().rev().enumerate().skip(COPIES_MAX - 1) {
                 removal::remove_file(self.disk, &self.dir.join(name), Deletion::Superseded { newer_count })?;
             }

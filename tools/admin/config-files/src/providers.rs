@@ -3,6 +3,7 @@
 //! Only local configuration may be resolved. Resolving a value that arrived over the network would let a client read
 //! the broker's files and environment. No error message contains a resolved value.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -57,11 +58,14 @@ impl<'a> Providers<'a> {
     /// # Errors
     /// A provider without a class or with one that is not built in, and unknown or invalid parameters.
     pub fn new(settings: &BTreeMap<&str, &str>, environment: &'a [(String, String)]) -> Result<Providers<'a>, String> {
-        let mut providers = Providers { by_name: BTreeMap::new(), environment, keys: [PROVIDERS.to_owned()].into() };
+        let mut providers =
+            Providers { by_name: BTreeMap::new(), environment, keys: ordered::set([PROVIDERS.to_owned()]) };
         for name in list_items(settings.get(PROVIDERS).unwrap_or(&"")) {
             let prefix = format!("{PROVIDERS}.{name}.");
-            let provider_settings: BTreeMap<&str, &str> =
-                settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?, value.trim()))).collect();
+            let provider_settings: BTreeMap<&str, &str> = settings
+                .iter()
+                .filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?, value.trim())))
+                .collect_map();
             let provider = Provider::new(&provider_settings).map_err(|problem| format!("{prefix}{problem}"))?;
             providers.keys.extend(provider_settings.keys().map(|key| format!("{prefix}{key}")));
             providers.by_name.insert(name.to_owned(), provider);

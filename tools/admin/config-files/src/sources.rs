@@ -1,5 +1,6 @@
 //! Reads the text of topic and user declarations from a file, a directory or a stream, within a size limit.
 
+use ordered::OrderBy;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -103,7 +104,7 @@ fn list_declaration_files(directory: &Path) -> Result<Vec<PathBuf>, SourceError>
             directory.display()
         )));
     }
-    files.sort();
+    files.order();
     Ok(files)
 }
 

@@ -3,7 +3,7 @@
 //! A broker may report a value in a different notation than it was set in. Comparing raw text would therefore reapply
 //! the same change forever.
 
-use std::collections::BTreeSet;
+use ordered::CollectOrdered;
 
 use crate::numbers::{parse_integer, ratio};
 use crate::size::{PlainUnits, parse_size_bytes};
@@ -68,7 +68,7 @@ pub fn canonical(name: &str, text: &str) -> Result<String, String> {
 /// Whether two values of a setting are equivalent.
 pub(crate) fn are_equivalent(name: &str, one: &str, other: &str) -> bool {
     if ValueType::of_setting(name) == ValueType::List {
-        return list_items(one).collect::<BTreeSet<_>>() == list_items(other).collect();
+        return list_items(one).collect_set() == list_items(other).collect_set();
     }
     one == other || canonical(name, one).is_ok_and(|one| canonical(name, other) == Ok(one))
 }

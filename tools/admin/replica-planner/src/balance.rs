@@ -2,6 +2,7 @@
 //! the racks, and the brokers have equal numbers of replicas, similar disk usage and equal numbers of preferred leaders,
 //! first within each topic and then in total.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::layout::{Layout, Move, PlanError};
@@ -21,7 +22,7 @@ const SIZE_STEP_BYTES: u64 = 16 << 20;
 /// has to move is offline or already being reassigned.
 pub fn balance<'a>(layout: &'a Layout, drained: &BTreeSet<i32>) -> Result<Vec<Move<'a>>, PlanError> {
     let mut placement = Placement::new(layout, drained);
-    let assigned: BTreeSet<i32> = placement.replicas.iter().flatten().copied().collect();
+    let assigned: BTreeSet<i32> = placement.replicas.iter().flatten().copied().collect_set();
     if let Some(id) = drained.iter().find(|id| !layout.brokers.contains_key(id) && !assigned.contains(id)) {
         return Err(PlanError::UnknownBroker(*id));
     }
@@ -97,8 +98,8 @@ fn candidate_queue(placement: &Placement<'_>, broker: i32) -> VecDeque<usize> {
         let rank = |position: usize| (position as f64 + 0.5) / partitions.len() as f64;
         ranked.extend(partitions.iter().enumerate().map(|(position, partition)| (rank(position), *partition)));
     }
-    ranked.sort_by(|a, b| a.0.total_cmp(&b.0));
-    ranked.sort_by_key(|(_, partition)| is_stored(placement, *partition, broker));
+    ranked.order_by(|a, b| a.0.total_cmp(&b.0));
+    ranked.order_by_key(|(_, partition)| is_stored(placement, *partition, broker));
     ranked.into_iter().map(|(_, partition)| partition).collect()
 }
 

@@ -1,5 +1,6 @@
 //! Evens out disk usage by swapping large replicas for small ones, which leaves the brokers' replica counts unchanged.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use crate::placement::Placement;
@@ -31,7 +32,7 @@ pub(crate) fn even_out(placement: &mut Placement<'_>) -> bool {
 fn swap_between(placement: &mut Placement<'_>, full: i32, empty: i32, tolerance_bytes: u64) -> bool {
     let movable_by_size = |from: i32, to: i32| -> BTreeSet<(u64, usize)> {
         let movable = placement.partitions_on(from).filter(|partition| placement.can_move(*partition, from, to));
-        movable.map(|partition| (placement.size_bytes(partition), partition)).collect()
+        movable.map(|partition| (placement.size_bytes(partition), partition)).collect_set()
     };
     let (outgoing, mut incoming) = (movable_by_size(full, empty), movable_by_size(empty, full));
     let mut has_swapped = false;

@@ -1,5 +1,6 @@
 //! Evens out preferred leaders by reordering replica lists, which copies no records.
 
+use ordered::OrderBy;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -55,7 +56,7 @@ impl Leadership {
 
     fn transfer(&mut self, partition: usize, replicas: &mut [i32], to: i32) {
         self.remove(partition, replicas);
-        replicas.sort_by_key(|id| *id != to);
+        replicas.order_by_key(|id| *id != to);
         self.add(partition, replicas);
     }
 
@@ -97,7 +98,7 @@ impl Leadership {
     /// leads one more, and all others lead as many as before.
     fn find_transfers(&self) -> Option<Vec<(usize, i32, i32)>> {
         let mut busiest_first: Vec<i32> = self.counts.keys().copied().collect();
-        busiest_first.sort_by_key(|id| std::cmp::Reverse(self.counts[id]));
+        busiest_first.order_by_key(|id| std::cmp::Reverse(self.counts[id]));
         busiest_first.into_iter().find_map(|source| self.find_transfers_from(source))
     }
 

@@ -1,5 +1,6 @@
 //! A replica assignment that is being planned, with the load that it puts on each broker.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::layout::{Layout, Move, PlanError};
@@ -25,7 +26,7 @@ impl<'a> Placement<'a> {
     pub(crate) fn new(layout: &'a Layout, excluded: &BTreeSet<i32>) -> Placement<'a> {
         let usable =
             layout.brokers.iter().filter(|(id, broker)| broker.is_up && !broker.is_cordoned && !excluded.contains(id));
-        let loads = usable.map(|(id, _)| (*id, Load::default())).collect();
+        let loads = usable.map(|(id, _)| (*id, Load::default())).collect_map();
         let mut placement = Placement { layout, replicas: vec![Vec::new(); layout.partitions.len()], loads };
         for (partition, current) in layout.partitions.iter().enumerate() {
             current.replicas.iter().for_each(|broker| placement.add(partition, *broker));
@@ -106,7 +107,7 @@ impl<'a> Placement<'a> {
         skipped: &BTreeSet<(i32, i32)>,
     ) -> Option<(i32, i32)> {
         let mut ascending: Vec<(u64, i32)> = self.loads.iter().map(|(id, load)| (measure(load), *id)).collect();
-        ascending.sort_unstable();
+        ascending.order();
         ascending.iter().rev().find_map(|&(high, from)| {
             let lower = ascending.iter().take_while(|(low, _)| low + tolerance < high);
             lower.map(|&(_, to)| (from, to)).find(|pair| !skipped.contains(pair))

@@ -4,6 +4,7 @@
 use super::owner_table::OwnerTable;
 use super::{GroupSpec, MemberSpec};
 use crate::group::record::Assignment;
+use ordered::OrderBy;
 
 pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
     let owners = input.topics.iter().map(|(_, partitions)| vec![None; *partitions]).collect();
@@ -12,7 +13,7 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
         if members.is_empty() {
             continue;
         }
-        members.sort_by_key(|&member| rank(&input.members[member]));
+        members.order_by_key(|&member| rank(&input.members[member]));
         let partitions = input.topics[topic].1;
         let (per_member, extra) = (partitions / members.len(), partitions % members.len());
         let mut rest = table.owners[topic].as_mut_slice();

@@ -3,6 +3,7 @@
 //! Unassigned partitions go to the least loaded subscriber. Partitions then move one at a time from any member that has
 //! at least two more partitions than another subscriber. Every move improves the balance, so the algorithm terminates.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
@@ -19,7 +20,7 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
     let subscribers = input.subscribers();
     let mut order: Vec<usize> = (0..input.topics.len()).filter(|&topic| !subscribers[topic].is_empty()).collect();
     // Assign the topics with the fewest subscribers first.
-    order.sort_by_key(|&topic| subscribers[topic].len());
+    order.order_by_key(|&topic| subscribers[topic].len());
     for &topic in &order {
         assign_unowned(topic, &subscribers[topic], &mut table);
     }
@@ -50,12 +51,12 @@ fn assign_unowned(topic: usize, subscribers: &[usize], table: &mut OwnerTable) {
 /// Moves a topic's partitions between subscribers while that improves the balance. Returns whether any moved.
 fn balance_topic(topic: usize, subscribers: &[usize], table: &mut OwnerTable) -> bool {
     let mut by_count: BTreeSet<(usize, usize)> =
-        subscribers.iter().map(|&member| (table.counts[member], member)).collect();
+        subscribers.iter().map(|&member| (table.counts[member], member)).collect_set();
     let mut owned: Vec<(usize, usize)> =
         table.owners[topic].iter().enumerate().filter_map(|(partition, owner)| Some(((*owner)?, partition))).collect();
     owned.sort_unstable();
     let mut donors: BTreeSet<(usize, usize)> =
-        owned.iter().map(|&(member, _)| (table.counts[member], member)).collect();
+        owned.iter().map(|&(member, _)| (table.counts[member], member)).collect_set();
     let mut moved = false;
     while let (Some(&(most, donor)), Some(&(least, recipient))) = (donors.last(), by_count.first()) {
         if most < least + 2 {

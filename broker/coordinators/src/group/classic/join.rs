@@ -1,5 +1,6 @@
 //! Handles JoinGroup: admits members, assigns member IDs and decides whether a rebalance is needed.
 
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 
 use super::member::{Member, copy_protocols};
@@ -189,7 +190,7 @@ impl ClassicGroup {
         if self.select_protocol() != self.protocol {
             return false;
         }
-        let assignments = self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone())).collect();
+        let assignments = self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone())).collect_map();
         let record = self.metadata_record(&assignments, ctx);
         if record.size_bytes() > ctx.config.max_record_bytes {
             return false;

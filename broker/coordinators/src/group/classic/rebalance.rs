@@ -1,5 +1,6 @@
 //! The rebalance of a classic group: the join phase, the start of the next generation, and their timeouts.
 
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 
 use super::state::{ClassicGroup, InitialDelay, JoinTimer};
@@ -97,7 +98,7 @@ impl ClassicGroup {
         self.generation_id = next_generation(self.generation_id);
         self.protocol = self.select_protocol();
         self.state = ClassicGroupState::CompletingRebalance;
-        self.pending_sync = self.members.keys().cloned().collect();
+        self.pending_sync = self.members.keys().cloned().collect_set();
         let deadline_ms = ctx.after_ms(self.rebalance_timeout_ms());
         self.sync_deadline_ms = Some(deadline_ms);
         self.wake_at(deadline_ms);

@@ -1,5 +1,6 @@
 //! The state of a classic group: its members and the progress of its rebalance.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -359,7 +360,7 @@ impl ClassicGroup {
     /// protocol lists, although the record stores only the selected protocol. During loading, members are created from
     /// the record and have no timers yet.
     pub(crate) fn apply(&mut self, value: &GroupMetadata) {
-        let logged: BTreeSet<&str> = value.members.iter().map(|member| member.member_id.as_str()).collect();
+        let logged: BTreeSet<&str> = value.members.iter().map(|member| member.member_id.as_str()).collect_set();
         let removed: Vec<String> = self.members.keys().filter(|id| !logged.contains(id.as_str())).cloned().collect();
         for member_id in removed {
             self.take_member(&member_id);

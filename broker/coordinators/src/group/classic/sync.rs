@@ -1,5 +1,6 @@
 //! Handles SyncGroup: the leader submits the assignment and every member receives its part.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -75,7 +76,7 @@ impl ClassicGroup {
             .iter()
             .filter(|(member_id, _)| self.members.contains_key(member_id))
             .map(|(member_id, assignment)| (member_id.clone(), Bytes::copy_from_slice(assignment)))
-            .collect();
+            .collect_map();
         let record = self.metadata_record(&assignments, ctx);
         if record.size_bytes() > ctx.config.max_record_bytes {
             // The record exceeds the log's size limit. As in Kafka, respond with `UNKNOWN_SERVER_ERROR` and rebalance

@@ -1,6 +1,7 @@
 //! Decodes subscriptions and encodes assignments in the consumer protocol embedded in JoinGroup and SyncGroup. The
 //! coordinator needs this only for classic members of a consumer protocol group and for migration.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -25,7 +26,7 @@ pub(super) struct Subscription {
 /// Decodes a subscription. Returns `None` if it is malformed or names too many topics.
 pub(super) fn read_subscription(metadata: &Bytes) -> Option<Subscription> {
     let decoded: ConsumerProtocolSubscription = internal::decode_or_newer(metadata.clone()).ok()?;
-    let topics: BTreeSet<String> = decoded.topics.into_iter().collect();
+    let topics: BTreeSet<String> = decoded.topics.into_iter().collect_set();
     (topics.len() <= MAX_SUBSCRIBED_TOPICS).then(|| Subscription {
         topics: topics.into_iter().collect(),
         owned: decoded.owned_partitions,

@@ -1,5 +1,6 @@
 //! Handles ConsumerGroupHeartbeat for members that join or remain in the group.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -445,7 +446,7 @@ fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) 
 /// Merges the request's fields into the member's known metadata.
 fn merge_metadata(existing: &ConsumerMemberMetadata, request: &ConsumerHeartbeatRequest) -> ConsumerMemberMetadata {
     let names = request.subscribed_topic_names.clone().map(|mut names| {
-        names.sort();
+        names.order();
         names.dedup();
         names
     });

@@ -2,6 +2,7 @@
 //!
 //! The records of a migration must be appended atomically, so a migration is rejected if they do not fit in one batch.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -78,7 +79,7 @@ fn upgrade_records(
         decoded.push((id, member, read_subscription(&subscription).ok_or(MALFORMED)?, assigned));
     }
     let mut taken: BTreeSet<(Uuid, i32)> =
-        decoded.iter().flat_map(|(.., assigned)| topic_partitions(assigned)).collect();
+        decoded.iter().flat_map(|(.., assigned)| topic_partitions(assigned)).collect_set();
     let (mut members, mut targets, mut currents) = (Vec::new(), Vec::new(), Vec::new());
     for (id, member, subscription, mut assigned) in decoded {
         targets.push(ConsumerRecord::Target { member_id: id.clone(), value: Some(without_epochs(&assigned)) });
@@ -175,7 +176,7 @@ impl ConsumerGroup {
                 let owned = member.current.owned_partitions();
                 Some((id.to_string(), write_assignment(&owned, &self.latest_topics, classic_member)))
             })
-            .collect();
+            .collect_map();
         let is_reconciled = was_replaced && self.is_reconciled();
         let mut records = self.group_tombstones();
         records.push(classic.downgrade_record(&assignments, is_reconciled, ctx));

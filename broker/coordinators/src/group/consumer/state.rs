@@ -1,5 +1,6 @@
 //! The state of a consumer protocol group: its members, epochs and partition owners.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -158,7 +159,7 @@ impl ConsumerGroup {
     /// Every topic that a member subscribes to, by name or by a pattern.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
         let by_name = self.members.values().flat_map(|member| &member.metadata.subscribed_topic_names);
-        by_name.chain(self.patterns.values().flat_map(|pattern| &pattern.topics)).cloned().collect()
+        by_name.chain(self.patterns.values().flat_map(|pattern| &pattern.topics)).cloned().collect_set()
     }
 
     pub(super) fn record(&self, record: ConsumerRecord) -> GroupRecord {

@@ -1,5 +1,6 @@
 //! Resolves members' subscriptions, including regular expressions, and computes the target assignment from them.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -72,7 +73,7 @@ impl<'a> MembershipView<'a> {
     pub(super) fn metadata_hash(&self, topics: &Topics, patterns: &BTreeMap<String, ResolvedPattern>) -> i64 {
         let by_name = self.iter().flat_map(|(_, metadata, _)| &metadata.subscribed_topic_names);
         let by_pattern = patterns.values().flat_map(|pattern| &pattern.topics);
-        topics.hash(&by_name.chain(by_pattern).collect())
+        topics.hash(&by_name.chain(by_pattern).collect_set())
     }
 
     /// Whether the request makes the group use another assignor.
@@ -90,7 +91,8 @@ impl<'a> MembershipView<'a> {
     ) -> Vec<(&'a str, Assignment)> {
         let members: Vec<_> = self.iter().collect();
         let subscribed = self.subscribed_topics(&members, topics, patterns);
-        let all_topics: BTreeSet<(Uuid, usize)> = subscribed.iter().flat_map(|topics| topics.iter().copied()).collect();
+        let all_topics: BTreeSet<(Uuid, usize)> =
+            subscribed.iter().flat_map(|topics| topics.iter().copied()).collect_set();
         let all_topics: Vec<(Uuid, usize)> = all_topics.into_iter().collect();
         let mut member_specs: Vec<MemberSpec<'_>> = Vec::with_capacity(members.len());
         for (index, (member_id, metadata, previous)) in members.iter().enumerate() {
@@ -125,7 +127,7 @@ impl<'a> MembershipView<'a> {
                     let matched = metadata.subscribed_topic_regex.as_ref().and_then(|pattern| patterns.get(pattern));
                     let matched = matched.iter().flat_map(|pattern| &pattern.topics);
                     let names = metadata.subscribed_topic_names.iter().chain(matched);
-                    let ids: BTreeSet<(Uuid, usize)> = names.filter_map(|name| topics.get(name)).collect();
+                    let ids: BTreeSet<(Uuid, usize)> = names.filter_map(|name| topics.get(name)).collect_set();
                     ids.into_iter().collect()
                 }
             };

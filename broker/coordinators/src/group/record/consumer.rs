@@ -1,5 +1,6 @@
 //! The log records of a consumer protocol group.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -129,7 +130,7 @@ impl CurrentAssignment {
 
 /// Strips the assignment epochs from owned partitions.
 pub(crate) fn without_epochs(owned: &OwnedPartitions) -> Assignment {
-    owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
+    owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect_map()
 }
 
 /// The topics that a regular expression matched.

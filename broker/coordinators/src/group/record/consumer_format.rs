@@ -1,6 +1,7 @@
 //! Encodes and decodes consumer protocol group records in `__consumer_offsets`, in the format of Kafka 4.3.
 
 use bytes::Bytes;
+use ordered::OrderBy;
 use protocol::Uuid;
 use protocol::internal::{
     self, ClassicMemberMetadata, ClassicProtocol, ConsumerGroupCurrentMemberAssignmentKey,
@@ -140,7 +141,7 @@ fn read_member(value: ConsumerGroupMemberMetadataValue) -> ConsumerMemberMetadat
         protocols: classic.supported_protocols.into_iter().map(|protocol| (protocol.name, protocol.metadata)).collect(),
     });
     let mut subscribed_topic_names = value.subscribed_topic_names;
-    subscribed_topic_names.sort();
+    subscribed_topic_names.order();
     ConsumerMemberMetadata {
         instance_id: value.instance_id,
         rack_id: value.rack_id,

@@ -1,5 +1,6 @@
 //! The records of share groups (KIP-932) in `__consumer_offsets`, and their encoding in the format of Kafka 4.3.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -196,12 +197,12 @@ fn from_list(topics: impl Iterator<Item = (Uuid, Vec<i32>)>) -> Assignment {
         partitions.sort_unstable();
         (topic_id, partitions)
     });
-    sorted.collect()
+    sorted.collect_map()
 }
 
 fn read_member(value: ShareGroupMemberMetadataValue) -> ShareMemberMetadata {
     let mut topic_names = value.subscribed_topic_names;
-    topic_names.sort();
+    topic_names.order();
     ShareMemberMetadata {
         rack_id: value.rack_id,
         client_id: value.client_id,
@@ -222,7 +223,7 @@ fn topics_value(topics: SharedTopics) -> ShareGroupStatePartitionMetadataValue {
 /// Includes the topics that Kafka was still initializing or deleting, because they may have delivery state too.
 fn read_topics(value: ShareGroupStatePartitionMetadataValue) -> SharedTopics {
     let mut topics: SharedTopics =
-        value.deleting_topics.into_iter().map(|topic| (topic.topic_id, (topic.topic_name, 0))).collect();
+        value.deleting_topics.into_iter().map(|topic| (topic.topic_id, (topic.topic_name, 0))).collect_map();
     for topic in value.initializing_topics.into_iter().chain(value.initialized_topics) {
         let (_, count) = topics.entry(topic.topic_id).or_insert((topic.topic_name, 0));
         *count = count.saturating_add(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX));

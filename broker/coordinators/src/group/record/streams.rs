@@ -1,5 +1,6 @@
 //! The records of streams groups (KIP-1071) in `__consumer_offsets`, and their encoding in Kafka's format.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -128,7 +129,7 @@ fn target_value(target: &Tasks) -> StreamsGroupTargetAssignmentMemberValue {
 fn read_target(value: StreamsGroupTargetAssignmentMemberValue) -> Tasks {
     let tasks = |lists: &[&[TargetTaskIds]]| {
         let entries = lists.iter().copied().flatten();
-        entries.flat_map(|entry| TaskId::list(&entry.subtopology_id, &entry.partitions)).collect()
+        entries.flat_map(|entry| TaskId::list(&entry.subtopology_id, &entry.partitions)).collect_set()
     };
     Tasks { active: tasks(&[&value.active_tasks]), standby: tasks(&[&value.standby_tasks, &value.warmup_tasks]) }
 }
@@ -174,7 +175,7 @@ fn read_current(value: StreamsGroupCurrentMemberAssignmentValue) -> Box<CurrentT
     }
     let tasks = |lists: &[&[CurrentTaskIds]]| {
         let entries = lists.iter().copied().flatten();
-        entries.flat_map(|entry| TaskId::list(&entry.subtopology_id, &entry.partitions)).collect()
+        entries.flat_map(|entry| TaskId::list(&entry.subtopology_id, &entry.partitions)).collect_set()
     };
     Box::new(CurrentTasks {
         epoch: value.member_epoch,

@@ -3,6 +3,7 @@
 //! Every member gets a partition and every partition a member. If members outnumber partitions, each partition is
 //! shared by about the same number of members. Members keep their previous partitions where the balance allows.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use protocol::Uuid;
@@ -31,7 +32,7 @@ pub(super) fn assign(members: &[Subscriber<'_>], topics: &Topics) -> Vec<Assignm
     let mut assignments = vec![Assignment::new(); members.len()];
     for (indexes, topics) in pools {
         let each = |(topic_id, count): (Uuid, usize)| (0..).take(count).map(move |partition| (topic_id, partition));
-        let partitions: BTreeSet<(Uuid, i32)> = topics.into_iter().flat_map(each).collect();
+        let partitions: BTreeSet<(Uuid, i32)> = topics.into_iter().flat_map(each).collect_set();
         let previous = indexes.iter().map(|index| {
             let all =
                 members[*index].previous.iter().flat_map(|(id, held)| held.iter().map(|partition| (*id, *partition)));
@@ -56,7 +57,7 @@ fn balance<P: Copy + Ord>(partitions: &BTreeSet<P>, mut held: Vec<Vec<P>>) -> Ve
     let total = sharers * partitions.len();
     let mut quotas = vec![total / held.len(); held.len()];
     let mut largest_first: Vec<usize> = (0..held.len()).collect();
-    largest_first.sort_by_key(|member| std::cmp::Reverse(held[*member].len()));
+    largest_first.order_by_key(|member| std::cmp::Reverse(held[*member].len()));
     largest_first.iter().take(total % held.len()).for_each(|member| quotas[*member] += 1);
 
     let mut holders: BTreeMap<P, usize> = BTreeMap::new();

@@ -2,6 +2,7 @@
 //!
 //! Members share partitions, so nothing has to be revoked: each member moves straight to its target assignment.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
@@ -46,7 +47,7 @@ pub(super) fn plan(
     let is_assignment_stale = group.assignment_epoch < group.epoch;
     if reason.is_some() || topics_may_differ || is_assignment_stale {
         let other_names = others().flat_map(|(_, other)| &other.metadata.topic_names);
-        let names: BTreeSet<&String> = other_names.chain(&metadata.topic_names).collect();
+        let names: BTreeSet<&String> = other_names.chain(&metadata.topic_names).collect_set();
         let metadata_hash = request.topics.hash(&names);
         if metadata_hash != group.metadata_hash {
             reason.get_or_insert(RebalanceReason::TopicsChanged);
@@ -129,7 +130,7 @@ pub(super) fn unknown_member(request: &ShareHeartbeatRequest) -> ApiError {
 
 fn merge_metadata(existing: &ShareMemberMetadata, request: &ShareHeartbeatRequest) -> ShareMemberMetadata {
     let mut topic_names = request.topic_names.as_ref().unwrap_or(&existing.topic_names).clone();
-    topic_names.sort();
+    topic_names.order();
     topic_names.dedup();
     ShareMemberMetadata {
         rack_id: request.rack_id.clone().or_else(|| existing.rack_id.clone()),

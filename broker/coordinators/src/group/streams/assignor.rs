@@ -3,6 +3,7 @@
 //! It assigns tasks to processes in proportion to their members, and then to the members of each process. Balance comes
 //! first; within it, a task stays where its state is, because a task that moves must restore its state stores.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -115,7 +116,7 @@ fn affinities<'a>(members: &[Candidate<'a>]) -> Affinities<'a> {
             affinities.entry(task).or_default().push((affinity, Reverse(offset), index));
         }
     }
-    affinities.values_mut().for_each(|members| members.sort_unstable());
+    affinities.values_mut().for_each(|members| members.order());
     affinities
 }
 
@@ -146,7 +147,7 @@ fn distribute(
     let mut owners = vec![None; tasks.len()];
     // In partition order, a bucket that must give up tasks keeps a similar share of every subtopology.
     let mut order: Vec<usize> = (0..tasks.len()).collect();
-    order.sort_by_key(|&index| tasks[index].partition);
+    order.order_by_key(|&index| tasks[index].partition);
     for weakest in [Affinity::Active, Affinity::OnDisk] {
         for &index in &order {
             let buckets = || preferred(&tasks[index]).into_iter().filter(|(affinity, _)| *affinity <= weakest);
@@ -155,8 +156,7 @@ fn distribute(
     }
     let mut held = vec![0; weights.len()];
     owners.iter().flatten().for_each(|&bucket| held[bucket] += 1);
-    let mut by_load: BTreeSet<_> =
-        (0..weights.len()).map(|bucket| (load(held[bucket], weights[bucket]), bucket)).collect();
+    let mut by_load = (0..weights.len()).map(|bucket| (load(held[bucket], weights[bucket]), bucket)).collect_set();
     let mut least_loaded = || loop {
         let (_, bucket) = by_load.pop_first()?;
         if take(bucket) {
@@ -182,7 +182,8 @@ impl<'a> StandbyPlacement<'a> {
     fn new(weights: &'a [usize], tags: Vec<Vec<Option<&'a str>>>, owners: &[usize]) -> StandbyPlacement<'a> {
         let mut counts = vec![0; weights.len()];
         owners.iter().for_each(|&process| counts[process] += 1);
-        let by_load = (0..weights.len()).map(|process| (load(counts[process], weights[process]), process)).collect();
+        let by_load =
+            (0..weights.len()).map(|process| (load(counts[process], weights[process]), process)).collect_set();
         StandbyPlacement { weights, tags, counts, by_load }
     }
 

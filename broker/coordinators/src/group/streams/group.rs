@@ -1,5 +1,6 @@
 //! The state of a streams group.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -125,7 +126,7 @@ impl StreamsGroup {
     /// The topics that the members read. An empty group reads none, so that its offsets can expire.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<String> {
         let topology = self.topology.iter().filter(|_| !self.is_empty());
-        topology.flat_map(|topology| &topology.subtopologies).flat_map(topology::inputs).cloned().collect()
+        topology.flat_map(|topology| &topology.subtopologies).flat_map(topology::inputs).cloned().collect_set()
     }
 
     /// The group's estimated heap size in bytes.

@@ -1,5 +1,6 @@
 //! Computes and logs the records that follow from the heartbeat of a member that joins or stays.
 
+use ordered::CollectOrdered;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -194,7 +195,7 @@ impl StreamsGroup {
         let candidates = self.others(admitted).map(|(id, member)| {
             (id, Candidate { metadata: &member.metadata, previous: &member.target, task_offsets: offsets(id) })
         });
-        let mut candidates: BTreeMap<&String, Candidate<'_>> = candidates.collect();
+        let mut candidates: BTreeMap<&String, Candidate<'_>> = candidates.collect_map();
         let previous = self.existing(admitted).map_or(&no_tasks, |member| &member.target);
         let task_offsets = sent_offsets.as_ref().unwrap_or_else(|| offsets(member_id));
         candidates.insert(member_id, Candidate { metadata: &admitted.metadata, previous, task_offsets });

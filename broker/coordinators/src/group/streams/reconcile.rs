@@ -1,5 +1,6 @@
 //! Moves one member a step toward its target assignment: first it revokes tasks, then it receives those that are free.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use crate::group::record::{CurrentTasks, MemberState, TaskId, Tasks};
@@ -42,8 +43,9 @@ impl Reconciliation<'_> {
             (self.target_epoch, state, Tasks::default())
         };
         let active = assigned.active.iter().chain(&pending_revocation.active);
-        let assignment_epochs =
-            active.map(|task| (task.clone(), current.assignment_epochs.get(task).copied().unwrap_or(epoch))).collect();
+        let assignment_epochs = active
+            .map(|task| (task.clone(), current.assignment_epochs.get(task).copied().unwrap_or(epoch)))
+            .collect_map();
         // Remember the epoch that the member has, so that it is not fenced if this response is lost too.
         let previous_epoch = if epoch == current.epoch { current.previous_epoch } else { self.reported_epoch };
         let next = CurrentTasks { epoch, previous_epoch, state, assigned, pending_revocation, assignment_epochs };

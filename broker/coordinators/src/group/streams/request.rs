@@ -1,5 +1,6 @@
 //! StreamsGroupHeartbeat as the coordinator receives it, and the checks that need no group state.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
@@ -117,7 +118,7 @@ impl StreamsHeartbeat {
         let request = &self.request;
         let tasks = |lists: &[&Option<Vec<RequestedTaskIds>>]| -> BTreeSet<TaskId> {
             let entries = lists.iter().copied().flatten().flatten();
-            entries.flat_map(|entry| TaskId::list(&entry.subtopology_id, &entry.partitions)).collect()
+            entries.flat_map(|entry| TaskId::list(&entry.subtopology_id, &entry.partitions)).collect_set()
         };
         request.active_tasks.is_some().then(|| Tasks {
             active: tasks(&[&request.active_tasks]),
@@ -134,7 +135,7 @@ impl StreamsHeartbeat {
         let endpoint =
             request.user_endpoint.clone().map(|RequestedEndpoint { host, port }| stored::Endpoint { host, port });
         let tags = request.client_tags.as_ref().map(|tags| {
-            let sorted: BTreeMap<_, _> = tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect();
+            let sorted = tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect_map();
             sorted.into_iter().map(|(key, value)| stored::KeyValue { key, value }).collect()
         });
         stored::StreamsGroupMemberMetadataValue {
@@ -163,5 +164,5 @@ pub(super) fn offsets_by_task(offsets: &[TaskOffset]) -> BTreeMap<TaskId, i64> {
         .map(|entry| {
             (TaskId { subtopology: entry.subtopology_id.as_str().into(), partition: entry.partition }, entry.offset)
         })
-        .collect()
+        .collect_map()
 }

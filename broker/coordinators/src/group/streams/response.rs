@@ -1,6 +1,7 @@
 //! Builds the response to the heartbeat of a member that joins or stays.
 
-use std::collections::{BTreeMap, BTreeSet};
+use ordered::CollectOrdered;
+use std::collections::BTreeSet;
 
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use protocol::messages::streams_group_heartbeat::*;
@@ -175,8 +176,7 @@ impl StreamsGroup {
 
 fn missing_topics(admitted: &Admitted) -> Vec<CreatableTopic> {
     let Err(Problem::MissingInternalTopics(counts)) = &admitted.resolved.tasks else { return Vec::new() };
-    let by_name: BTreeMap<_, _> =
-        topology::internal_topics(&admitted.topology).map(|topic| (&topic.name, topic)).collect();
+    let by_name = topology::internal_topics(&admitted.topology).map(|topic| (&topic.name, topic)).collect_map();
     let topics = by_name.into_values().filter_map(|topic| {
         let configs = topic.topic_configs.iter().cloned();
         Some(CreatableTopic {

@@ -3,6 +3,7 @@
 //! The counts must equal those that Kafka Streams computes in the classic protocol, or an application could not keep its
 //! internal topics when it changes protocol.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -139,7 +140,7 @@ pub(super) fn from_request(topology: &wire::Topology) -> Topology {
 
 /// The subtopologies by ID.
 pub(super) fn by_id(topology: &Topology) -> BTreeMap<&str, &Subtopology> {
-    topology.subtopologies.iter().map(|subtopology| (subtopology.subtopology_id.as_str(), subtopology)).collect()
+    topology.subtopologies.iter().map(|subtopology| (subtopology.subtopology_id.as_str(), subtopology)).collect_map()
 }
 
 /// The source and repartition topics that a subtopology reads.
@@ -190,7 +191,7 @@ pub(super) fn resolve(topology: &Topology, topics: &Topics) -> Result<ResolvedTo
         Err(Failure::Invalid(error)) => return Err(error),
     };
     let sources = topology.subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
-    let names = sources.chain(internal_topics(topology).map(|topic| &topic.name)).collect();
+    let names = sources.chain(internal_topics(topology).map(|topic| &topic.name)).collect_set();
     Ok(ResolvedTopology { topics: topics.without_visibility(), metadata_hash: topics.hash(&names), tasks })
 }
 
@@ -213,9 +214,9 @@ impl<'a> PartitionCounts<'a> {
     fn derive_tasks(mut self, topology: &'a Topology) -> Result<TaskCounts, Failure> {
         // Kafka Streams numbers subtopologies from its sources to its sinks, and derives the counts in that order.
         let mut subtopologies: Vec<&Subtopology> = topology.subtopologies.iter().collect();
-        subtopologies.sort_by_key(|subtopology| (subtopology.subtopology_id.len(), &subtopology.subtopology_id));
+        subtopologies.order_by_key(|subtopology| (subtopology.subtopology_id.len(), &subtopology.subtopology_id));
         let sources = subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
-        let missing: BTreeSet<&String> = sources.filter(|name| self.existing(name).is_none()).collect();
+        let missing: BTreeSet<&String> = sources.filter(|name| self.existing(name).is_none()).collect_set();
         if !missing.is_empty() {
             let message = format!("Source topics {} are missing.", summarize(missing.into_iter()));
             return Err(Failure::NotReady(Problem::MissingSourceTopics(message)));
@@ -291,10 +292,10 @@ impl<'a> PartitionCounts<'a> {
     /// Gives the repartition topics of a copartition group the count that its other topics have.
     fn copartition(&mut self, subtopology: &'a Subtopology, group: &CopartitionGroup) -> Result<(), Failure> {
         let sources = select(&subtopology.source_topics, &group.source_topics);
-        let sources: BTreeMap<&str, i32> = sources.map(|name| (name.as_str(), self.of(name))).collect();
+        let sources: BTreeMap<&str, i32> = sources.map(|name| (name.as_str(), self.of(name))).collect_map();
         let repartitioned = || select(&subtopology.repartition_source_topics, &group.repartition_source_topics);
         let fixed = repartitioned().filter(|topic| topic.partitions != 0);
-        let fixed: BTreeMap<&str, i32> = fixed.map(|topic| (topic.name.as_str(), self.of(&topic.name))).collect();
+        let fixed: BTreeMap<&str, i32> = fixed.map(|topic| (topic.name.as_str(), self.of(&topic.name))).collect_map();
         let deciding = if sources.is_empty() { &fixed } else { &sources };
         let largest = || repartitioned().map(|topic| self.of(&topic.name)).max().unwrap_or(0);
         let count = deciding.values().next().copied().unwrap_or_else(largest);

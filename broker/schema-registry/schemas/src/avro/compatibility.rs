@@ -7,6 +7,7 @@
 
 use super::names::Name;
 use super::types::{Enum, Field, NamedAttributes, Primitive, Record, TypeId, TypeKind, Types};
+use ordered::OrderBy;
 use std::collections::{HashMap, HashSet};
 
 /// The maximum number of type pairs compared. This many pairs take 12 MB.
@@ -419,7 +420,7 @@ fn by_name<'a>(types: &'a Types, branches: &[TypeId]) -> ByName<'a> {
         let named = types[branch].named();
         let names = named.into_iter().flat_map(|named| std::iter::once(&named.name).chain(&named.aliases));
         let mut names: Vec<&str> = names.map(Name::simple).collect();
-        names.sort_unstable();
+        names.order();
         names.dedup();
         names.extend(named.is_none().then_some(""));
         names.into_iter().for_each(|name| by_name.entry(name).or_default().push(branch));

@@ -4,6 +4,7 @@ use super::compatibility::{self, CompareError, Mismatch, MismatchKind};
 use super::normalize::java_order;
 use super::types::{Field, Primitive, TypeId, TypeKind, Types};
 use crate::Difference;
+use ordered::OrderBy;
 
 /// Reporting stops after this many bytes, because each difference may list all symbols of an enum.
 const REPORT_MAX_BYTES: usize = 256 * 1024;
@@ -107,7 +108,7 @@ impl MismatchFormatter<'_> {
         match (&self.reader[mismatch.reader].kind, &self.writer[mismatch.writer].kind) {
             (TypeKind::Enum(reader), TypeKind::Enum(writer)) => {
                 let mut missing = compatibility::missing_symbols(reader, writer);
-                missing.sort_by(|a, b| java_order(a, b));
+                missing.order_by(|a, b| java_order(a, b));
                 missing.join(", ")
             }
             _ => String::new(),

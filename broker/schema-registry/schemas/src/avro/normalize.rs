@@ -6,6 +6,7 @@
 use super::types::{Field, NamedAttributes, Order, Primitive, Type, TypeId, TypeKind, Types};
 use super::{logical, numbers};
 use crate::json_parser::{Quoted, Value};
+use ordered::OrderBy;
 use std::collections::HashSet;
 use std::fmt::{self, Write as _};
 
@@ -111,7 +112,7 @@ impl<'a> Normalizer<'a> {
     fn sorted_aliases<'n>(&mut self, names: impl Iterator<Item = &'n str>) {
         let mut names: Vec<&str> = names.collect();
         if !names.is_empty() {
-            names.sort_by(|a, b| java_order(a, b));
+            names.order_by(|a, b| java_order(a, b));
             self.out.push_str(",\"aliases\":");
             self.names(names.into_iter());
         }
@@ -163,7 +164,7 @@ impl<'a> Normalizer<'a> {
 
     fn properties(&mut self, properties: &[(String, Value)]) {
         let mut properties: Vec<&(String, Value)> = properties.iter().collect();
-        properties.sort_by(|(a, _), (b, _)| java_order(a, b));
+        properties.order_by(|(a, _), (b, _)| java_order(a, b));
         for (name, value) in properties {
             self.push(format_args!(",{}:{}", Quoted(name), sorted(value)));
         }
@@ -236,7 +237,7 @@ fn sorted(value: &Value) -> Value {
         Value::Array(items) => Value::Array(items.iter().map(sorted).collect()),
         Value::Object(members) => {
             let mut members: Vec<_> = members.iter().map(|(name, value)| (name.clone(), sorted(value))).collect();
-            members.sort_by(|(a, _), (b, _)| java_order(a, b));
+            members.order_by(|(a, _), (b, _)| java_order(a, b));
             Value::Object(members)
         }
         other => other.clone(),

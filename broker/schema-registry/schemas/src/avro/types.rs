@@ -3,6 +3,7 @@
 use super::names::Name;
 use crate::json_parser::{Value, members_heap_bytes};
 use crate::memory_budget::{allocation_bytes, vec_bytes};
+use ordered::OrderBy;
 use std::ops::{Index, IndexMut};
 
 /// An index into [`Types`].
@@ -223,7 +224,7 @@ impl Record {
     pub(super) fn new(named: NamedAttributes, is_error: bool, fields: Vec<Field>, first_nested: TypeId) -> Record {
         let required = fields.iter().filter(|field| field.default.is_none()).count();
         let mut by_name: Vec<u32> = (0..).take(fields.len()).collect();
-        by_name.sort_by(|&a, &b| fields[a as usize].name.cmp(&fields[b as usize].name));
+        by_name.order_by(|&a, &b| fields[a as usize].name.cmp(&fields[b as usize].name));
         Record { named, is_error, fields, first_nested, required, by_name }
     }
 

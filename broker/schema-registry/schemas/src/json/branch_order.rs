@@ -1,6 +1,7 @@
 //! The order in which Confluent numbers the branches of an `allOf`, `anyOf` or `oneOf`. The numbers appear in the paths
 //! that select where a schema tag goes, such as `object.payment.oneof.1.object.iban`.
 
+use ordered::OrderBy;
 use std::collections::HashMap;
 use std::rc::Rc;
 
@@ -46,7 +47,7 @@ impl SortKeys {
     /// Returns the schemas in Confluent's order.
     pub(super) fn sorted(&mut self, model: &Model, schemas: &[NodeId]) -> Vec<NodeId> {
         let mut schemas = schemas.to_vec();
-        schemas.sort_by_cached_key(|schema| self.key(model, *schema));
+        schemas.order_by_cached_key(|schema| self.key(model, *schema));
         schemas
     }
 
@@ -63,7 +64,7 @@ impl SortKeys {
 /// Returns the indexes of the models, sorted by their root schemas.
 pub(super) fn sorted_indexes(models: &[Model]) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..models.len()).collect();
-    indexes.sort_by_cached_key(|index| SortKeys::default().key(&models[*index], models[*index].root));
+    indexes.order_by_cached_key(|index| SortKeys::default().key(&models[*index], models[*index].root));
     indexes
 }
 
@@ -91,7 +92,7 @@ fn key(keys: &mut SortKeys, model: &Model, id: NodeId) -> SortKey {
         }
         Rule::Combined(combined) => {
             let mut schemas: Vec<_> = combined.schemas.iter().map(|schema| key(*schema)).collect();
-            schemas.sort();
+            schemas.order();
             let criterion = std::iter::once(combined.criterion.keyword().to_owned());
             (Kind::Combined, vec![sorted_with_len(criterion)], schemas)
         }
@@ -107,7 +108,7 @@ fn key(keys: &mut SortKeys, model: &Model, id: NodeId) -> SortKey {
 
 fn sorted_with_len(names: impl Iterator<Item = String>) -> (usize, Vec<String>) {
     let mut names: Vec<String> = names.collect();
-    names.sort_unstable();
+    names.order();
     (names.len(), names)
 }
 

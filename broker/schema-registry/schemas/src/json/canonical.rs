@@ -2,6 +2,7 @@
 
 use super::number;
 use crate::json_parser::Value;
+use ordered::OrderBy;
 
 /// Rewrites the numbers of a document as Java prints them.
 ///
@@ -29,7 +30,7 @@ pub(super) fn sorted(mut value: Value) -> Value {
         match next {
             Value::Array(items) => stack.extend(items),
             Value::Object(members) => {
-                members.sort_unstable_by(|(one, _), (other, _)| one.encode_utf16().cmp(other.encode_utf16()));
+                members.order_by(|(one, _), (other, _)| one.encode_utf16().cmp(other.encode_utf16()));
                 stack.extend(members.iter_mut().map(|(_, value)| value));
             }
             _ => {}

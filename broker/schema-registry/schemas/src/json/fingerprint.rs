@@ -1,6 +1,7 @@
 //! Builds strings by which JSON schemas are compared for equality. They follow Confluent's registry, which treats two
 //! branches of an `allOf`, `anyOf` or `oneOf` as duplicates if they print as the same text.
 
+use ordered::OrderBy;
 use std::fmt::Write;
 
 use super::model::{Model, Node, NodeId, Rule, UnprocessedKeyword};
@@ -25,7 +26,7 @@ fn write_value(text: &mut String, value: &Value) {
     match value {
         Value::Object(members) => {
             let mut members: Vec<_> = members.iter().collect();
-            members.sort_by(|(one, _), (other, _)| one.cmp(other));
+            members.order_by(|(one, _), (other, _)| one.cmp(other));
             text.push('{');
             for (name, value) in members {
                 let _ = write!(text, "{}:", Quoted(name));
@@ -118,7 +119,7 @@ impl Printer<'_> {
             self.integer(name, is_set.map(i32::from));
         }
         let mut unprocessed: Vec<_> = annotations.unprocessed.iter().collect();
-        unprocessed.sort_by(|(one, _), (other, _)| one.cmp(other));
+        unprocessed.order_by(|(one, _), (other, _)| one.cmp(other));
         for (name, value) in unprocessed {
             self.text("kept", Some(name));
             match value {
@@ -138,7 +139,7 @@ impl Printer<'_> {
             Rule::Boolean => self.word("boolean"),
             Rule::Enum(values) => {
                 let mut values: Vec<_> = values.iter().map(value_fingerprint).collect();
-                values.sort_unstable();
+                values.order();
                 values.dedup();
                 self.text("enum", Some(values.join(",")));
             }

@@ -3,6 +3,7 @@
 
 mod heap_size;
 
+use ordered::OrderBy;
 use std::collections::HashMap;
 
 use super::pattern::Pattern;
@@ -404,7 +405,7 @@ impl<T> Default for NameMap<T> {
 impl<T> FromIterator<(String, T)> for NameMap<T> {
     fn from_iter<I: IntoIterator<Item = (String, T)>>(named: I) -> NameMap<T> {
         let mut entries: Vec<_> = (0..).zip(named).map(|(at, (name, value))| (name, at, value)).collect();
-        entries.sort_by(|(one, ..), (other, ..)| one.cmp(other));
+        entries.order_by(|(one, ..), (other, ..)| one.cmp(other));
         entries.shrink_to_fit();
         NameMap { entries }
     }
@@ -427,7 +428,7 @@ impl<T> NameMap<T> {
     /// Returns the names in source order.
     pub(super) fn names(&self) -> Vec<&str> {
         let mut entries: Vec<_> = self.entries.iter().map(|(name, at, _)| (at, name.as_str())).collect();
-        entries.sort_unstable();
+        entries.order();
         entries.into_iter().map(|(_, name)| name).collect()
     }
 
@@ -443,7 +444,7 @@ impl<T> NameMap<T> {
         }
         let in_order = |named: NameMap<T>| {
             let mut entries = named.entries;
-            entries.sort_unstable_by_key(|(_, at, _)| *at);
+            entries.order_by_key(|(_, at, _)| *at);
             entries
         };
         let other_names: Vec<String> = other.entries.iter().map(|(name, ..)| name.clone()).collect();

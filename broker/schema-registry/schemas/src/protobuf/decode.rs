@@ -7,6 +7,7 @@ use super::wire::{self, RawValue};
 use crate::SchemaError;
 use crate::json_parser::Quoted;
 use crate::varint::unzigzag;
+use ordered::OrderBy;
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
@@ -174,7 +175,7 @@ impl<'a> Decoder<'a> {
             entries.entry(key.text).or_insert((index, payload)).1 = payload;
         }
         let mut sorted: Vec<_> = entries.iter().collect();
-        sorted.sort_unstable_by_key(|(_, (index, _))| *index);
+        sorted.order_by_key(|(_, (index, _))| *index);
         self.text.push('{');
         let start = self.text.len();
         for (key, (_, payload)) in sorted {
@@ -404,7 +405,7 @@ fn values<'p>(
     }
     // Sort only if needed: sorting allocates, and writers usually emit fields in order.
     if !values.is_sorted_by_key(|(at, _)| *at) {
-        values.sort_by_key(|(at, _)| *at);
+        values.order_by_key(|(at, _)| *at);
     }
     Ok(values)
 }

@@ -9,6 +9,7 @@ use crate::SchemaError;
 use crate::json_parser::Value;
 use crate::memory_budget::truncate_display;
 use crate::varint::{put_varint, zigzag};
+use ordered::OrderBy;
 use std::cell::Cell;
 
 type WriteResult = Result<(), SchemaError>;
@@ -75,7 +76,7 @@ impl Encoder<'_> {
                 }
             }
         }
-        values.sort_by_key(|(at, _)| *at);
+        values.order_by_key(|(at, _)| *at);
         let mut chosen = std::collections::HashMap::new();
         let mut last = None;
         for (at, value) in values {

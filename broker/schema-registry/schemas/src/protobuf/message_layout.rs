@@ -5,6 +5,7 @@ use super::parser::is_map_key;
 use super::symbol_table::{Scope, SymbolTable};
 use super::well_known_json::camel_case;
 use crate::{SchemaError, allocation_bytes};
+use ordered::OrderBy;
 use std::collections::HashMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,8 +173,8 @@ impl EnumLayout {
     fn new(full_name: String, constants: Vec<(String, i32)>) -> EnumLayout {
         let mut by_name: Vec<usize> = (0..constants.len()).collect();
         let mut by_number = by_name.clone();
-        by_name.sort_by_key(|at| &constants[*at].0);
-        by_number.sort_by_key(|at| constants[*at].1);
+        by_name.order_by_key(|at| &constants[*at].0);
+        by_number.order_by_key(|at| constants[*at].1);
         EnumLayout { full_name, constants, by_name, by_number }
     }
 
@@ -329,7 +330,7 @@ impl<'a> LayoutBuilder<'a, '_> {
     }
 
     fn set_fields(&mut self, index: usize, mut fields: Vec<FieldLayout>) {
-        fields.sort_by_key(|field| field.number);
+        fields.order_by_key(|field| field.number);
         fields.dedup_by_key(|field| field.number);
         let message = &mut self.layouts.messages[index];
         for (at, field) in fields.iter().enumerate() {

@@ -3,6 +3,7 @@
 use super::model::{Dialect, Field, Label, Members, ProtoOption, Type, Value};
 use super::symbol_table::{Scope, SymbolTable};
 use crate::java_hashmap_order;
+use ordered::OrderBy;
 use std::collections::{HashMap, HashSet};
 
 /// The context in which one declaration's options are normalized: where their names and types are looked up, and which
@@ -69,7 +70,7 @@ pub(super) fn normalized(option_scope: OptionScope<'_>, options: &[ProtoOption])
     let mut options: Vec<ProtoOption> = options.iter().map(|option| with_full_name(option_scope, option)).collect();
     let is_protoc_dialect = option_scope.dialect == Dialect::Protoc;
     let is_custom = |option: &ProtoOption| is_protoc_dialect && option.is_custom;
-    options.sort_by(|a, b| (&a.name, is_custom(a)).cmp(&(&b.name, is_custom(b))));
+    options.order_by(|a, b| (&a.name, is_custom(a)).cmp(&(&b.name, is_custom(b))));
     let mut merged = Vec::with_capacity(options.len());
     let mut rest = options.into_iter().peekable();
     while let Some(first) = rest.next() {
@@ -237,7 +238,7 @@ fn fingerprint(value: &Value) -> String {
             let entries = members.entries().iter();
             let mut entries: Vec<String> =
                 entries.map(|(name, value)| format!("{name}={}", fingerprint(value))).collect();
-            entries.sort();
+            entries.order();
             format!("{{{}}}", entries.concat())
         }
         Value::SubField(part) => format!("p{}={}", part.name, fingerprint(&part.value)),

@@ -11,6 +11,7 @@ use super::option_merge::{self, OptionScope};
 use super::parser::{is_map_key, is_scalar};
 use super::symbol_table::{Scope, SymbolTable};
 use crate::SchemaError;
+use ordered::OrderBy;
 use std::borrow::Cow;
 
 /// The maximum output size. Indentation and normalization can greatly expand a small input.
@@ -126,7 +127,7 @@ impl<'a> Printer<'a> {
     fn sorted<'t, T, K: Ord>(&self, items: impl IntoIterator<Item = &'t T>, key: impl Fn(&'t T) -> K) -> Vec<&'t T> {
         let mut sorted: Vec<&T> = items.into_iter().collect();
         if self.is_normalized() {
-            sorted.sort_by_key(|item| key(item));
+            sorted.order_by_key(|item| key(item));
         }
         sorted
     }
@@ -254,7 +255,7 @@ impl<'a> Printer<'a> {
         let mut reserved = Cow::Borrowed(reserved);
         if self.is_normalized() {
             let mut values: Vec<Vec<Reserved>> = reserved.iter().flatten().map(|value| vec![value.clone()]).collect();
-            values.sort_by_cached_key(|values| match &values[0] {
+            values.order_by_cached_key(|values| match &values[0] {
                 Reserved::Number(number) => (*number, number.to_string()),
                 Reserved::Range(first, last) => (*first, format!("{first}..{last}")),
                 Reserved::Name(name) => (i32::MAX, name.clone()),
@@ -297,7 +298,7 @@ impl<'a> Printer<'a> {
             ranges.extend(item.numbers.chunks(ranges_per_line).map(|numbers| (numbers, item.options.as_slice())));
         }
         if self.is_normalized() {
-            ranges.sort_by_key(|(numbers, _)| match numbers[0] {
+            ranges.order_by_key(|(numbers, _)| match numbers[0] {
                 Reserved::Number(first) | Reserved::Range(first, _) => first,
                 Reserved::Name(_) => i32::MAX,
             });
@@ -320,7 +321,7 @@ impl<'a> Printer<'a> {
             oneof.fields.iter().map(|field| field.number).min().or(group_min)
         };
         let mut sorted: Vec<&Oneof> = oneofs.iter().filter(|oneof| lowest_number(oneof).is_some()).collect();
-        sorted.sort_by_cached_key(|oneof| lowest_number(oneof));
+        sorted.order_by_cached_key(|oneof| lowest_number(oneof));
         if sorted.is_empty() && !oneofs.is_empty() {
             self.put("\n");
         }
@@ -630,7 +631,7 @@ impl Printer<'_> {
                     *name = Cow::Owned(format!("[{}]", symbols.full_name(found)));
                 }
             }
-            entries.sort_by(|a, b| a.0.cmp(&b.0));
+            entries.order_by(|a, b| a.0.cmp(&b.0));
             entries.dedup_by(|next, kept| next.0 == kept.0);
         }
         self.put("{");

@@ -9,6 +9,7 @@ use super::pod_template::copy_strings;
 use super::pools::NodeCounts;
 use super::values::{Values, list, literal, string};
 use crate::yaml::Node;
+use ordered::OrderBy;
 
 /// The first node port for brokers that have none.
 const FIRST_NODE_PORT: u16 = 30092;
@@ -114,7 +115,7 @@ impl<'a> Brokers<'a> {
         for entry in listener.items_at("configuration.brokers")? {
             entries.push((entry.required("broker")?.number()?, entry));
         }
-        entries.sort_by_key(|(id, _)| *id);
+        entries.order_by_key(|(id, _)| *id);
         let (count, first_pool_count) = match counts.is_controller_only {
             true => (counts.brokers, counts.brokers),
             false => (counts.controllers + counts.brokers, counts.controllers),

@@ -1,6 +1,7 @@
 //! Converts listeners, authentication and authorization. The most secure listener inside Kubernetes also carries the
 //! traffic between brokers. The chart has only one listener outside.
 
+use ordered::OrderBy;
 use std::cmp::Reverse;
 
 use super::field::Field;
@@ -123,7 +124,7 @@ struct Listeners<'a> {
 /// Sorts the listeners into those of the chart, and reports the others.
 fn choose<'a>(listeners: &Field<'a>) -> Result<Listeners<'a>, String> {
     let mut all = listeners.items()?.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    all.sort_by_key(|listener| {
+    all.order_by_key(|listener| {
         let is_supported = matches!(listener.kind, "internal" | "nodeport" | "loadbalancer");
         Reverse((listener.authentication != Authentication::None, listener.has_tls, is_supported))
     });

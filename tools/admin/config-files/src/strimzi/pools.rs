@@ -6,6 +6,7 @@ use super::values::{Values, literal, to_yaml};
 use super::{pod_template, storage};
 use crate::kubernetes::object_name;
 use crate::yaml::{Value, scalar, text_of};
+use ordered::OrderBy;
 
 /// The most nodes in one pool of the chart.
 const REPLICAS_MAX: usize = 1000;
@@ -43,7 +44,7 @@ pub(super) fn convert<'a>(cluster: &Cluster<'a>, kafka: &Field<'a>, values: &mut
         }
     }
     // The largest pool of each kind supplies the settings.
-    pools.sort_by_key(|pool| (!pool.is_broker, std::cmp::Reverse(pool.replicas)));
+    pools.order_by_key(|pool| (!pool.is_broker, std::cmp::Reverse(pool.replicas)));
     let has_controllers = pools.iter().any(|pool| pool.is_controller);
     let (controllers, brokers): (Vec<_>, Vec<_>) =
         pools.iter().partition(|pool| pool.is_controller || !has_controllers);
