@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tracing::warn;
 
-use crate::config::{ConfigInput, ConfigSource};
-use crate::partition::{CleanupTask, clean_up_now};
+use config::{ConfigInput, ConfigSource};
+use partition::{CleanupTask, clean_up_now};
 use crate::start::{RunningBroker, start};
-use crate::{logging, run};
+use foundation::logging;
+use crate::run;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -11,7 +11,7 @@ use security::{ClientTls, TlsSettings};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
 
-use crate::config::{ConfigInput, ConfigSource};
+use config::{ConfigInput, ConfigSource};
 
 /// The connect and read timeout. It is below the 30 s default after which container health checks give up, and above
 /// any delay that a stalled disk causes for a request that needs no disk.

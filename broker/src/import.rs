@@ -8,8 +8,8 @@ use kafka_import::{Contents, ImportError, Plan, Report, SourceLock};
 use state::cluster::{ApiError, ConfigResource, Image, OFFSETS_TOPIC};
 use tracing::{info, warn};
 
-use crate::clock::wall_ms;
-use crate::config::{
+use foundation::clock::wall_ms;
+use config::{
     BrokerConfig, BrokerConfigChange, ConfigInput, ConfigSource, validate_client_metrics, validate_group_configs,
     validate_topic_configs,
 };

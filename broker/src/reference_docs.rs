@@ -2,8 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::config;
-use crate::dispatch::kafka_routes;
+use server::dispatch::kafka_routes;
 
 /// The supported APIs and versions, as a Markdown table.
 pub fn apis() -> String {

@@ -11,10 +11,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use crate::config::{ConfigInput, ConfigSource};
-use crate::disk_pool::BLOCKING_THREADS;
+use config::{ConfigInput, ConfigSource};
+use foundation::disk_pool::BLOCKING_THREADS;
 use crate::start::{BrokerError, start_cancellable};
-use crate::{logging, startup_log_lines};
+use foundation::logging;
+use crate::startup_log_lines;
 
 /// The stack size of the runtime's threads. It is sized for schema processing, which needs the deepest stack.
 const THREAD_STACK_BYTES: usize = schemas::STACK_BYTES;

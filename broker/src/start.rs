@@ -26,25 +26,23 @@ use tokio::time::sleep;
 use tracing::field::display;
 use tracing::{error, info};
 
-use crate::authn::{self, Authenticators, ListenerCertificates};
-use crate::broker::Broker;
-use crate::cluster::{
+use access::authn::{self, Authenticators, ListenerCertificates};
+use context::Broker;
+use cluster::{
     Cluster, ControllerSession, PeerCredentials, automate_replicas, claim_addresses_while_starting,
     fence_stray_standalones, finalize_after_delay, remove_expired_tokens, replicate_internal_topics, run_image_applier,
 };
-use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
-use crate::coordinator::track_leadership;
-use crate::health::{Health, Phase};
-use crate::http::{self, HttpServer, MainRoutes, RegistryRoutes, Routes};
+use config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
+use coordinator_runtime::track_leadership;
+use context::health::{Health, Phase};
+use http_api::{HttpServer, MainRoutes, RegistryRoutes, Routes};
 use crate::import;
-use crate::metrics;
-use crate::partition::{
+use partition::{
     Cleaner, Partitions, run_checkpointer, run_dir_moves, run_disk_watchdog, run_housekeeping, run_journal,
     run_open_retries, run_scrubber,
 };
-use crate::replication;
-use crate::server::{self, BoundListener};
-use crate::share::{monitor_queues, resume_dead_letters};
+use server::{BoundListener};
+use share::{monitor_queues, resume_dead_letters};
 use ports::{bind_all, bind_controllers, reject_connections};
 use registration::{bootstrap_address, register};
 use standalone_or_cluster::StartupMode;
@@ -215,7 +213,7 @@ pub(crate) async fn start_cancellable(
         "ready"
     );
     if let Some(lines) = addresses.first().and_then(|address| config.sample_client_settings(address.port())) {
-        info!(name: crate::logging::MULTILINE, "{lines}");
+        info!(name: foundation::logging::MULTILINE, "{lines}");
     }
     Ok(RunningBroker { broker, addresses, is_only_voter, stop, session, cleaner, health, http, registry, _kafka_lock })
 }
@@ -432,7 +430,7 @@ fn serve_http<R: Routes>(
     memory_bytes: u64,
 ) -> Result<Option<HttpServer>, BrokerError> {
     let Some(listener) = listener else { return Ok(None) };
-    http::serve(listener, routes(listener), health, certificates, memory_bytes)
+    http_api::serve(listener, routes(listener), health, certificates, memory_bytes)
         .map_err(|source| BrokerError::ListenHttp { key: listener.service.key, address: listener.to_string(), source })
 }
 

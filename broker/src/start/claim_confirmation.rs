@@ -6,7 +6,7 @@ use tracing::debug;
 use super::future_member::{member_config, with_own_list};
 use super::ports::outbound_only;
 use super::{BrokerError, prepare_certificates};
-use crate::cluster::{Cluster, UnconfirmedClaim};
+use cluster::{Cluster, UnconfirmedClaim};
 
 /// Never returns.
 pub(super) async fn confirm_claims(cluster: &Cluster, is_listed: bool) {

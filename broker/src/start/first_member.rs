@@ -16,8 +16,8 @@ use super::future_member::{member_config, with_own_list};
 use super::ports::bind_controllers;
 use super::standalone_or_cluster::blocking;
 use super::{BrokerError, member_marker, prepare_certificates};
-use crate::cluster::{Cluster, JoinRequest};
-use crate::config::{BrokerConfig, ConfigSource};
+use cluster::{Cluster, JoinRequest};
+use config::{BrokerConfig, ConfigSource};
 
 const MARKER_RETRY_DELAY: Duration = Duration::from_secs(2);
 

@@ -7,7 +7,7 @@ use raft::PeerAuthn;
 
 use super::BrokerError;
 use super::standalone_or_cluster::{blocking, identify_local_node, resolve};
-use crate::config::{BrokerConfig, ConfigSource, Membership, member_address};
+use config::{BrokerConfig, ConfigSource, Membership, member_address};
 
 /// Returns the settings with a controller list that names only this node.
 pub(super) async fn with_own_list(

@@ -14,9 +14,9 @@ use tracing::{info, warn};
 
 use super::ports::outbound_only;
 use super::{BrokerError, prepare_certificates};
-use crate::authn::ListenerCertificates;
-use crate::cluster::PeerCredentials;
-use crate::config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, Membership, member_address};
+use access::authn::ListenerCertificates;
+use cluster::PeerCredentials;
+use config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, Membership, member_address};
 
 const CLIENT_ID: &str = "ottla-join";
 const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);

@@ -11,8 +11,8 @@ use storage::{Disk, LogDir, OsDisk, StorageError};
 
 use super::BrokerError;
 use super::windows_drives::warn_if_on_windows_drive;
-use crate::cluster::new_id;
-use crate::config::{BrokerConfig, absolute_dir};
+use cluster::new_id;
+use config::{BrokerConfig, absolute_dir};
 
 /// Rejects directories that cannot belong together, before any of them is modified.
 pub(super) fn check(config: &BrokerConfig) -> Result<(), BrokerError> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use raft::{JOINED_FILE, MemberAddress};
 use storage::{OsDisk, file_io};
 
-use crate::config::member_address;
+use config::member_address;
 
 /// The key under which the file holds the address of the node's controller listener.
 const ADDRESS_KEY: &str = "controller.address=";

@@ -7,10 +7,10 @@ use std::task::Poll;
 use raft::{MemberTls, MultiNodeConfig};
 
 use super::BrokerError;
-use crate::authn::ListenerCertificates;
-use crate::cluster::PeerCredentials;
-use crate::config::{BrokerConfig, Listener, Membership};
-use crate::server::{self, BoundListener};
+use access::authn::ListenerCertificates;
+use cluster::PeerCredentials;
+use config::{BrokerConfig, Listener, Membership};
+use server::{BoundListener};
 
 /// Binds the client listeners.
 ///

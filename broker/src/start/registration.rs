@@ -16,10 +16,10 @@ use storage::{StorageError, TopicPartition};
 use tracing::warn;
 
 use super::BrokerError;
-use crate::cluster::{new_id, raise_metadata_version};
-use crate::config::BrokerConfig;
-use crate::replication::REPORTS_PER_COMMAND;
-use crate::server::BoundListener;
+use cluster::{new_id, raise_metadata_version};
+use config::BrokerConfig;
+use replication::REPORTS_PER_COMMAND;
+use server::BoundListener;
 
 /// After this many conflicting registration attempts, the broker concludes that another broker uses its `node.id`.
 const ATTEMPTS_MAX: usize = 5;

@@ -7,12 +7,12 @@ use raft::QuorumConfig;
 use storage::{OsDisk, file_io};
 
 use super::BrokerError;
-use crate::backup::{prepare_to_run_without_bucket, restored_cluster_id};
-use crate::broker::Broker;
-use crate::config::{BrokerConfig, Roles};
-use crate::health::Health;
-use crate::memory::blocking;
-use crate::remote::RemoteStorage;
+use backup::{prepare_to_run_without_bucket, restored_cluster_id};
+use context::Broker;
+use config::{BrokerConfig, Roles};
+use context::health::Health;
+use foundation::memory::blocking;
+use partition::remote::RemoteStorage;
 
 /// Exists from the first start with `ottla.restore` until the node has seen the outcome.
 const PENDING_FILE: &str = "ottla-restore-pending";

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{BrokerError, join, member_marker};
-use crate::cluster::{StoredFence, take_stored_fence};
-use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
+use cluster::{StoredFence, take_stored_fence};
+use config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
 /// How long a member waits for its own name to resolve to this machine. DNS follows a new address with a delay.
 const OWN_NAME_TIMEOUT: Duration = Duration::from_secs(60);

@@ -8,8 +8,8 @@ use tracing::{debug, warn};
 
 use super::BrokerError;
 use super::registration::{replicated_partitions, report_loss};
-use crate::cluster::{Cluster, raise_metadata_version};
-use crate::partition::Partition;
+use cluster::{Cluster, raise_metadata_version};
+use partition::Partition;
 
 /// Call this after the logs are open and before the broker is unfenced, so that no election trusts such a replica.
 pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {

@@ -2,7 +2,7 @@
 //!
 //! Code that truncates or deletes builds a [`Deletion`] from the current state, and goes ahead only if it
 //! [is safe](Deletion::is_safe). `cargo xtask tidy` rejects a deletion that bypasses the gates, which are
-//! `broker/src/partition/deletion.rs` for logs, `storage/src/removal.rs` for files and `storage/backup/archive/src/removal.rs` for
+//! `broker/partition/src/deletion.rs` for logs, `storage/src/removal.rs` for files and `storage/backup/archive/src/removal.rs` for
 //! objects.
 
 #![allow(missing_docs, reason = "the variants' comments and their rules explain the fields")]

@@ -5,7 +5,7 @@
 use libfuzzer_sys::fuzz_target;
 
 #[allow(dead_code)]
-#[path = "../../../broker/src/http/framing.rs"]
+#[path = "../../../broker/http-api/src/framing.rs"]
 mod framing;
 #[allow(dead_code)]
 #[path = "../src/http.rs"]

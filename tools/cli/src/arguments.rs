@@ -14,9 +14,9 @@ use crate::backup::BackupCommand;
 use crate::cert::CertCommand;
 use crate::completion;
 use crate::config::ConfigCommand;
-use crate::connection_settings::CONFIG_VARIABLE;
+use toolkit::connection_settings::CONFIG_VARIABLE;
 use crate::connector::ConnectorArgs;
-use crate::consume::ConsumeArgs;
+use record_io::consume::ConsumeArgs;
 use crate::convert::ConvertCommand;
 use crate::dev::DevArgs;
 use crate::dev::fault::FaultArgs;
@@ -24,22 +24,22 @@ use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
 use crate::import::{ImportArgs, ImportCommand};
 use crate::inspect_log::LogCommand;
-use crate::kafka_tools::{self, BrokerLaunch, KafkaToolCall};
+use kafka_tools::{BrokerLaunch, KafkaToolCall};
 use crate::kubernetes::KubernetesCommand;
 use crate::mirror::MirrorCommand;
 use crate::perf::PerfCommand;
-use crate::produce::ProduceArgs;
+use record_io::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
 use crate::reassignment::balance::BalanceArgs;
 use crate::reassignment::remove_nodes::RemoveArgs;
 use crate::recover::RecoverArgs;
-use crate::replay::ReplayArgs;
-use crate::schema::SchemaArgs;
+use record_io::replay::ReplayArgs;
+use record_io::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
-use crate::terminal_output::{Format, OutputArgs};
+use toolkit::terminal_output::{Format, OutputArgs};
 use crate::topic::TopicCommand;
 use crate::user::UserCommand;
-use crate::value_parsers::key_value;
+use toolkit::value_parsers::key_value;
 
 /// The setting that `--join` sets.
 const JOIN_KEY: &str = "ottla.join";
@@ -599,6 +599,41 @@ mod tests {
         ] {
             let error = parse(args, None).expect_err(args);
             assert_eq!(error.exit_code(), 2, "{args}: {error}");
+        }
+    }
+
+    fn is_broker(cmdline: &str) -> bool {
+        kafka_tools::is_broker(&cmdline.split_terminator('\0').map(str::to_owned).collect::<Vec<_>>(), starts_broker)
+    }
+
+    #[test]
+    fn broker_command_lines_are_distinguished_from_tools() {
+        for cmdline in
+            ["ottla\0", "/bin/ottla\0broker\0--set\0a=b\0", "bin/kafka-server-start.sh\0f\0", "ottla\0--config\0f\0"]
+        {
+            assert!(is_broker(cmdline), "{cmdline:?}");
+        }
+        for cmdline in ["ottla\0topic\0list\0", "kafka-topics\0--list\0", "/bin/sh\0", "ottla\0kafka-server-stop\0", ""]
+        {
+            assert!(!is_broker(cmdline), "{cmdline:?}");
+        }
+    }
+
+    #[test]
+    fn leading_options_do_not_make_a_tool_a_broker() {
+        let cmdline = |args: &str| format!("ottla {args} ").replace(' ', "\0");
+        for args in [
+            "--bootstrap-server x consume t",
+            "--bootstrap-server=x consume broker",
+            "--command-config f produce t",
+            "--config f healthcheck",
+            "--list-kafka-tools",
+            "--help",
+        ] {
+            assert!(!is_broker(&cmdline(args)), "{args}");
+        }
+        for args in ["--config consume", "--set a=1 broker --config f", "--cluster=a,b", "kafka-server-start -- f"] {
+            assert!(is_broker(&cmdline(args)), "{args}");
         }
     }
 }

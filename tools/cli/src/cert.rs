@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use security::{CertificateAuthority, Secret};
 
-use crate::error::{Failure, Outcome};
-use crate::local_broker_config::BrokerSettingsLoader;
-use crate::small_file::read_text;
-use crate::terminal_output::{Format, OutputArgs, print_result, print_text};
+use toolkit::error::{Failure, Outcome};
+use toolkit::local_broker_config::BrokerSettingsLoader;
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::{Format, OutputArgs, print_result, print_text};
 
 const CA_FILE_STEM: &str = "ca";
 const CA_NAME: &str = "Ottla CA";

@@ -6,11 +6,11 @@ use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::metadata::MetadataRequest;
 use serde::Serialize;
 
-use crate::admin::quorum::Node;
-use crate::error::Outcome;
+use toolkit::admin::quorum::Node;
+use toolkit::error::Outcome;
 use crate::health::{Membership, partition_risks};
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as};
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, print_as};
 
 #[derive(Serialize)]
 struct ClusterDescription {

@@ -8,9 +8,9 @@ use clap::ArgMatches;
 use clap_complete::Shell;
 use client::{ClientError, Target};
 
-use crate::admin::partial_queries;
+use toolkit::admin::partial_queries;
 use crate::arguments::{BOOTSTRAP_VARIABLE, command_definition};
-use crate::connection_settings::{self, CONFIG_VARIABLE};
+use toolkit::connection_settings::{self, CONFIG_VARIABLE};
 
 /// The first argument with which the scripts call `ottla`. The command line so far follows it.
 pub(crate) const NAMES_COMMAND: &str = "__complete-names";
@@ -108,7 +108,7 @@ fn target(matches: &ArgMatches) -> Option<Target> {
 }
 
 async fn list(target: &Target, kind: Kind) -> Result<Vec<String>, ClientError> {
-    let cluster = target.connect(crate::CLIENT_ID).await?;
+    let cluster = target.connect(toolkit::CLIENT_ID).await?;
     Ok(match kind {
         Kind::Topic => cluster.topics(None).await?.into_iter().flatten().map(|topic| topic.name.to_string()).collect(),
         Kind::Group => partial_queries::groups(&cluster).await?.found.into_iter().map(|group| group.group_id).collect(),

@@ -5,11 +5,11 @@ use client::Cluster;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::admin::configs::{self, Change, ResourceType, source};
-use crate::error::Outcome;
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_result};
-use crate::value_parsers::config_entry;
+use toolkit::admin::configs::{self, Change, ResourceType, source};
+use toolkit::error::Outcome;
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, print_as, print_result};
+use toolkit::value_parsers::config_entry;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {

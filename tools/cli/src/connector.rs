@@ -14,10 +14,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::error::{Failure, Outcome};
-use crate::properties::Properties;
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_result};
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, print_as, print_result};
 
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
 const URL_KEY: &str = "connect.url";

@@ -7,8 +7,8 @@ use config_files::strimzi::{self, SettingCheck};
 use security::escape;
 
 use crate::declaration_files;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_result};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_result};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConvertCommand {

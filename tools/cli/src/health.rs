@@ -12,7 +12,8 @@ use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfi
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 use tokio::time::timeout;
 
-use crate::admin::{quorum, reassignments};
+use toolkit::admin::configs::BROKER_RESOURCE_TYPE;
+use toolkit::admin::{quorum, reassignments};
 
 /// Topics per DescribeConfigs request.
 const TOPICS_MAX: usize = 200;
@@ -21,7 +22,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ISR: &str = "min.insync.replicas";
 /// The resource type codes of DescribeConfigs.
 const TOPIC_RESOURCE_TYPE: i8 = 2;
-pub(crate) const BROKER_RESOURCE_TYPE: i8 = 4;
 
 /// The cluster's membership.
 pub(crate) struct Membership {

@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use client::health::size;
 use kafka_import::{Removal, Report};
 
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_as, print_stderr};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_as, print_stderr};
 
 /// Imports a directory with the broker's settings in a file, or only plans that. The last argument gets the progress.
 pub type Importer = fn(Option<PathBuf>, &Path, bool, &dyn Fn(&str)) -> Result<Report, String>;

@@ -8,9 +8,9 @@ use client::{TopicPartition, to_fetched};
 use protocol::records::{Batch, BatchError, Record, RecordSet};
 use serde_json::{Value, json};
 
-use crate::error::{Failure, Outcome};
-use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
-use crate::terminal_output::{Format, OutputArgs};
+use toolkit::error::{Failure, Outcome};
+use toolkit::segment_reader::{BATCH_MAX_BYTES, BatchReader};
+use toolkit::terminal_output::{Format, OutputArgs};
 
 /// The maximum number of bytes printed of a key or a value.
 const SHOWN_BYTES: usize = 120;
@@ -54,7 +54,7 @@ impl<W: Write> Printer<W> {
 /// Dumps one segment, or all the segments in a partition directory.
 pub(crate) fn dump(args: &LogDumpArgs) -> Outcome {
     let segments = segments(&args.path)?;
-    let mut out = Printer { out: crate::terminal_output::data_writer(), format: args.output.output };
+    let mut out = Printer { out: toolkit::terminal_output::data_writer(), format: args.output.output };
     let mut is_intact = true;
     for segment in &segments {
         is_intact &= dump_segment(&mut out, segment, args.records)?;
@@ -189,7 +189,7 @@ fn write_piece(
         };
         let json = || {
             let fetched = to_fetched(&TopicPartition::new("", 0), batch, &record);
-            let mut fields = json!(crate::record_json::json(&fetched, None));
+            let mut fields = json!(record_io::record_json::json(&fetched, None));
             // A segment does not say which partition it belongs to.
             fields
                 .as_object_mut()

@@ -7,7 +7,7 @@ use clap::builder::ValueRange;
 use clap::{Arg, ArgAction, Command};
 
 use crate::arguments;
-use crate::kafka_tools::{Arity, Flag, KAFKA_TOOLS, KafkaTool, Runner};
+use kafka_tools::{Arity, Flag, KAFKA_TOOLS, KafkaTool, Runner};
 
 /// Returns the listing for the native subcommands and the Kafka-compatible tools.
 pub fn interface_lines() -> Vec<String> {

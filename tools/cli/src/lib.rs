@@ -6,76 +6,41 @@
 //! Start at `arguments.rs`, which declares the command line. Each subcommand has its own module. Results go to
 //! standard output, and everything else to standard error.
 
-/// Like `std::eprintln`, but escapes control characters and does not panic if standard error is closed.
-macro_rules! eprintln {
-    ($($text:tt)*) => {
-        $crate::terminal_output::print_stderr(&(format!($($text)*) + "\n"))
-    };
-}
-
-/// Like `eprintln` above, without the newline.
-macro_rules! eprint {
-    ($($text:tt)*) => {
-        $crate::terminal_output::print_stderr(&format!($($text)*))
-    };
-}
+// Replaces the standard `eprint` and `eprintln` in every module.
+#[macro_use]
+extern crate toolkit;
 
 mod acl;
-mod admin;
 mod arguments;
 mod backup;
 mod cert;
-mod clock;
 mod cluster;
 #[cfg(test)]
 mod command_reference;
 mod completion;
 mod config;
-mod connection_settings;
 mod connector;
-mod consume;
 mod convert;
 mod declaration_files;
 mod dev;
 mod doctor;
-mod error;
 mod examples;
 mod group;
 mod health;
 mod import;
 mod inspect_log;
 mod interface_listing;
-mod interrupts;
-mod json_key_check;
-mod kafka_tools;
 mod kubernetes;
-mod local_broker_config;
 mod mirror;
 mod perf;
-mod produce;
-mod profile;
-mod properties;
 mod quorum_loss;
 mod quota;
 mod reassignment;
-mod record_json;
-mod record_printer;
-mod record_template;
 mod recover;
-mod registry_error;
-mod replay;
-mod schema;
-mod segment_reader;
-mod small_file;
 mod snippet;
 mod static_users;
-mod stdin;
-mod table;
-mod terminal_output;
 mod topic;
-mod topic_pattern;
 mod user;
-mod value_parsers;
 
 use std::process::ExitCode;
 
@@ -87,20 +52,20 @@ use crate::acl::AclCommand;
 use crate::arguments::NativeCommand;
 pub use crate::arguments::{Invocation, NativeInvocation, parse, parse_from};
 use crate::config::ConfigCommand;
-use crate::error::{Failure, Outcome};
+use toolkit::CLIENT_ID;
+use toolkit::{connection_settings, terminal_output};
+use record_io::{consume, produce, replay};
+use toolkit::error::{Failure, Outcome};
 pub use crate::import::{ImportArgs, Importer};
 use crate::inspect_log::LogCommand;
 pub use crate::interface_listing::interface_lines;
-pub use crate::kafka_tools::{KafkaToolCall, run as run_kafka_tool};
-pub use crate::local_broker_config::BrokerSettingsLoader;
-use crate::properties::Properties;
+pub use kafka_tools::KafkaToolCall;
+pub use toolkit::local_broker_config::BrokerSettingsLoader;
+use toolkit::properties::Properties;
 use crate::quota::QuotaCommand;
-use crate::schema::{Decoder, RegistryArgs, RegistryClient};
+use record_io::schema::{self, Decoder, RegistryArgs, RegistryClient};
 use crate::topic::TopicCommand;
 use crate::user::UserCommand;
-
-/// The client ID that the tools send to brokers.
-const CLIENT_ID: &str = "ottla-cli";
 
 /// Runs a native subcommand. Returns exit code 0 on success and 1 on failure.
 pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting: SettingCheck) -> ExitCode {
@@ -132,6 +97,11 @@ pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting
         },
     };
     exit_code(outcome, &bootstrap)
+}
+
+/// Runs a Kafka-compatible tool.
+pub fn run_kafka_tool(call: &KafkaToolCall, settings: BrokerSettingsLoader) -> ExitCode {
+    kafka_tools::run(call, settings, arguments::starts_broker)
 }
 
 /// Runs `ottla import kafka`. Only the broker can check the imported settings, so it provides `importer`.

@@ -6,9 +6,9 @@ use client::{ClientError, Cluster, Target};
 use protocol::ErrorCode;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::CLIENT_ID;
-use crate::admin::quorum::{is_metadata_stale, lacks_controller};
-use crate::error::{Failure, Outcome};
+use toolkit::CLIENT_ID;
+use toolkit::admin::quorum::{is_metadata_stale, lacks_controller};
+use toolkit::error::{Failure, Outcome};
 
 /// The quorum counts as lost after this long without a controller. This is longer than a controller election, so that a
 /// failover is not mistaken for a lost quorum.

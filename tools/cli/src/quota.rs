@@ -7,10 +7,10 @@ use client::Cluster;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::admin::quotas::{self, EntityComponent, EntityQuotas};
-use crate::error::Outcome;
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, print_as, print_result};
+use toolkit::admin::quotas::{self, EntityComponent, EntityQuotas};
+use toolkit::error::Outcome;
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, print_as, print_result};
 
 /// The name that selects the default quota.
 const DEFAULT_ENTITY: &str = "*";
@@ -79,7 +79,7 @@ fn limit(text: &str) -> Result<(String, f64), String> {
         || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
     let (key, limit) = text.split_once('=').ok_or_else(syntax_error)?;
     let key = to_kafka_name(key);
-    let limit = if key.ends_with("_byte_rate") { crate::value_parsers::size_bytes(limit)? } else { limit.to_owned() };
+    let limit = if key.ends_with("_byte_rate") { toolkit::value_parsers::size_bytes(limit)? } else { limit.to_owned() };
     Ok((key, limit.trim().parse().map_err(|_| syntax_error())?))
 }
 

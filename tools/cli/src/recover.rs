@@ -8,9 +8,9 @@ use kafka_import::real_dir;
 use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
 use serde::Serialize;
 
-use crate::error::{Failure, Outcome};
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, commas, print_as};
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, commas, print_as};
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {

@@ -8,10 +8,10 @@ use client::Target;
 use client_snippets::{ClientAuthn, ConnectionSettings};
 use security::Mechanism;
 
-use crate::error::{Failure, Outcome};
-use crate::properties::Properties;
-use crate::small_file::read_text;
-use crate::terminal_output::{OutputArgs, print_result};
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::{OutputArgs, print_result};
 
 #[derive(Debug, Args)]
 pub(crate) struct SnippetArgs {

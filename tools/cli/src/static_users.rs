@@ -2,8 +2,8 @@
 
 use client::Cluster;
 
-use crate::admin::nodes;
-use crate::error::Failure;
+use toolkit::admin::nodes;
+use toolkit::error::Failure;
 use crate::health::broker_settings;
 
 /// A read-only broker config that lists the user names, separated by semicolons.

@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     /// The source of the binary's tool catalog. It is read as text so that xtask need not build the `cli` crate.
-    const CATALOG: &str = include_str!("../../../tools/cli/src/kafka_tools/tool_table.rs");
+    const CATALOG: &str = include_str!("../../../tools/kafka-tools/src/tool_table.rs");
 
     #[test]
     fn every_kafka_tool_has_a_symlink() {

@@ -24,10 +24,6 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 /// Timeout of one test, which normally takes a few seconds. A mutant that makes the test hang does not count as caught.
 const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The packages at the top of the dependency graph. Testing their mutants takes about half of the total work, so it
-/// runs on a second thread.
-const UPPER_PACKAGES: [&str; 2] = ["broker", "ottla"];
-
 /// A test binary: the package, and an integration test name or `lib`.
 type TestTarget = (&'static str, &'static str);
 
@@ -45,7 +41,9 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let (times, names) = times(args)?;
     let selected = select(names)?;
     let started = Instant::now();
-    let (upper, lower) = selected.into_iter().partition(|mutant| UPPER_PACKAGES.contains(&mutant.package));
+    // The broker's mutants take about half of the total work, so they run on a second thread.
+    let is_upper = |mutant: &&Mutant| mutant.package == "ottla" || mutant.file.starts_with("broker/");
+    let (upper, lower) = selected.into_iter().partition(is_upper);
     let results = std::thread::scope(|scope| {
         let upper = scope.spawn(|| test_all(&root, &scratch.join("upper"), times, upper));
         let lower = test_all(&root, &scratch.join("lower"), times, lower)?;

@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn crates_are_selected_through_the_dependency_graph() {
-        assert_eq!(affected("broker/src/handlers/fetch.rs"), ["broker"]);
+        assert_eq!(affected("broker/record-handlers/src/fetch.rs"), ["broker"]);
         assert_eq!(affected("broker/coordinators/src/group/mod.rs"), ["broker", "coordinators"]);
         assert_eq!(affected("broker/console/src/lib.rs"), ["broker", "console"]);
         assert_eq!(affected("docs/limits.md"), [""; 0]);
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_handler_selects_the_tests_of_the_protocol_but_not_of_clusters() {
-        let files = ["broker/src/handlers/fetch.rs".to_owned()];
+        let files = ["broker/record-handlers/src/fetch.rs".to_owned()];
         let names: Vec<_> = covering(&files).collect();
         assert!(names.contains(&"test system") && names.contains(&"clients/kcat") && !names.contains(&"test cluster"));
     }

@@ -3,16 +3,9 @@
 use super::rust_source::RustSource;
 
 /// The crates that store users' data.
-const CHECKED: [&str; 6] = [
-    "storage/src/",
-    "storage/kafka-import/src/",
-    "raft/src/",
-    "broker/src/",
-    "storage/backup/archive/src/",
-    "tools/cli/src/",
-];
+const CHECKED: [&str; 9] = ["storage/src/", "storage/kafka-import/src/", "storage/backup/archive/src/", "raft/src/", "broker/", "tools/cli/src/", "tools/kafka-tools/src/", "tools/record-io/src/", "tools/toolkit/src/"];
 /// Compiled only for tests, which a file's own text does not show.
-const TEST_CODE: [&str; 2] = ["broker/src/partition/fixture.rs", "raft/src/power_loss/"];
+const TEST_CODE: [&str; 2] = ["broker/partition/src/fixture.rs", "raft/src/power_loss/"];
 
 struct Gate {
     calls: &'static [&'static str],
@@ -26,9 +19,9 @@ const GATES: [Gate; 4] = [
         allowed: &[
             "storage/src/removal.rs",
             "storage/src/disk/",
-            "broker/src/config/security/generated_certificates.rs",
+            "broker/config/src/security/generated_certificates.rs",
             "tools/cli/src/cert.rs",
-            "tools/cli/src/kafka_tools/server_start.rs",
+            "tools/kafka-tools/src/server_start.rs",
         ],
     },
     Gate {
@@ -43,7 +36,7 @@ const GATES: [Gate; 4] = [
             ".delete_log(",
         ],
         allowed: &[
-            "broker/src/partition/deletion.rs",
+            "broker/partition/src/deletion.rs",
             "storage/src/log/truncation.rs",
             // Only extends a log, with the operator's consent to its loss.
             "storage/src/log_dir/data_loss.rs",
@@ -68,7 +61,7 @@ const GATES: [Gate; 4] = [
 
 pub(crate) fn check_source(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>) {
     let is_in = |paths: &[&str]| paths.iter().any(|path| file.starts_with(path));
-    if !is_in(&CHECKED) || is_in(&TEST_CODE) {
+    if !is_in(&CHECKED) || !file.contains("/src/") || is_in(&TEST_CODE) {
         return;
     }
     for gate in GATES.iter().filter(|gate| !is_in(gate.allowed)) {

@@ -4,10 +4,11 @@ use super::rust_source::RustSource;
 use std::fs;
 use std::path::Path;
 
+#[derive(Clone, Copy)]
 struct CrateRules {
     name: &'static str,
     dir: &'static str,
-    /// Workspace crates that the crate may depend on.
+    /// Workspace crates that the crate may depend on, besides `ordered`.
     may_import: &'static [&'static str],
     /// Strings that must not occur in the crate's code or as dependency names.
     forbidden: &'static [&'static str],
@@ -25,6 +26,7 @@ const CRATE_RULES: &[CrateRules] = &[
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
+    CrateRules { name: "ordered", dir: "protocol/ordered", may_import: &[], forbidden: NONDETERMINISM },
     CrateRules { name: "platform", dir: "storage/platform", may_import: &[], forbidden: &["tokio"] },
     CrateRules { name: "state", dir: "raft/state", may_import: &["protocol"], forbidden: NONDETERMINISM },
     CrateRules {
@@ -224,18 +226,35 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 
+/// The crates into which `broker` and `cli` are split. A part has the rules of its whole, and may also depend on the other parts.
+const PARTS: [(&str, &[&str]); 2] = [("broker", &["broker/config","broker/foundation","broker/partition","broker/access","broker/telemetry","broker/cluster","broker/replication","broker/coordinator-runtime","broker/share","broker/backup","broker/mirror","broker/schema-registry/registry-service","broker/context","broker/record-handlers","broker/handlers","broker/server","broker/metrics","broker/http-api",]), ("cli", &["tools/toolkit","tools/record-io","tools/kafka-tools",])];
+
+fn parts_of(whole: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let dirs = PARTS.iter().filter(move |(name, _)| *name == whole).flat_map(|(_, dirs)| dirs.iter().copied());
+    dirs.map(|dir| (dir.rsplit('/').next().unwrap_or(dir), dir))
+}
+
+/// The rules of every crate, each with the name of the whole that it belongs to.
+fn all_rules() -> impl Iterator<Item = (CrateRules, &'static str)> {
+    CRATE_RULES.iter().flat_map(|whole| {
+        let parts = parts_of(whole.name).map(|(name, dir)| CrateRules { name, dir, ..*whole });
+        parts.chain([*whole]).map(|rules| (rules, whole.name))
+    })
+}
+
 /// Compares each crate's `Cargo.toml` with `CRATE_RULES`.
 pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
     let mut violations = Vec::new();
-    for rules in CRATE_RULES {
+    for (rules, whole) in all_rules() {
         let manifest = root.join(rules.dir).join("Cargo.toml");
         let text = fs::read_to_string(&manifest).map_err(|e| format!("{}: {e}", manifest.display()))?;
         if !rules.dir.ends_with(rules.name) && rules.dir != "tests/support" {
             violations.push(format!("{}/Cargo.toml: name the crate after its folder", rules.dir));
         }
         for dependency in dependencies(&text) {
-            let is_workspace_crate = CRATE_RULES.iter().any(|other| other.name == dependency);
-            if is_workspace_crate && !rules.may_import.contains(&dependency) || rules.forbidden.contains(&dependency) {
+            let is_workspace_crate = all_rules().any(|(other, _)| other.name == dependency);
+let is_allowed = dependency == "ordered" || rules.may_import.contains(&dependency) || parts_of(whole).any(|(name, _)| name == dependency);
+            if is_workspace_crate && !is_allowed || rules.forbidden.contains(&dependency) {
                 violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", rules.dir, rules.name));
             }
         }
@@ -278,7 +297,7 @@ fn unknown_members(root: &Path) -> Result<Vec<String>, String> {
     let manifest = fs::read_to_string(root.join("Cargo.toml")).map_err(|e| format!("Cargo.toml: {e}"))?;
     let members = manifest.split_once("members = [").and_then(|(_, rest)| rest.split_once(']'));
     let (members, _) = members.ok_or("Cargo.toml: the workspace has no list of members")?;
-    let unknown = members.split('"').skip(1).step_by(2).filter(|dir| CRATE_RULES.iter().all(|rules| rules.dir != *dir));
+    let unknown = members.split('"').skip(1).step_by(2).filter(|dir| all_rules().all(|(rules, _)| rules.dir != *dir));
     Ok(unknown.map(|dir| format!("{dir}: no row in the import table of xtask tidy")).collect())
 }
 

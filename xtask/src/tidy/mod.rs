@@ -1,4 +1,4 @@
-//! Checks repository conventions: dependencies between crates and broker modules, features, deletions, file length and names, forbidden
+//! Checks repository conventions: dependencies between crates, features, deletions, file length and names, forbidden
 //! words, the tests named in `tests/INVARIANTS.md`, Markdown links, and the manual's size.
 //!
 //! Untracked files are checked too unless they are ignored, so that violations show up before the commit.
@@ -7,7 +7,6 @@ mod deletions;
 mod features;
 mod imports;
 mod invariants;
-mod layers;
 mod links;
 mod manual;
 mod platform;
@@ -46,7 +45,6 @@ pub(crate) fn run() -> Result<(), String> {
     let mut violations = imports::check(&root)?;
     violations.extend(features::check()?);
     let files = paths::source_files(&root)?;
-    violations.extend(layers::check(&root, &files));
     for file in &files {
         check_name(file, &mut violations);
         let Ok(text) = fs::read_to_string(root.join(file)) else { continue };
@@ -62,7 +60,6 @@ pub(crate) fn run() -> Result<(), String> {
     }
     violations.extend(links::check(&root, &files));
     violations.extend(manual::check(&root, &files));
-    check_handlers(&root, &mut violations)?;
     violations.extend(invariants::check(&root)?);
     if violations.is_empty() {
         println!("tidy: ok");
@@ -116,35 +113,6 @@ fn check_size(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>)
     if lines > CODE_LINES_MAX {
         violations.push(format!("{file}: {lines} lines of code, at most {CODE_LINES_MAX}"));
     }
-}
-
-/// Reports Kafka request handlers that are missing from the broker's dispatch table and are therefore dead code.
-fn check_handlers(root: &Path, violations: &mut Vec<String>) -> Result<(), String> {
-    let handlers = root.join("broker/src/handlers");
-    let Ok(found) = fs::read_dir(&handlers) else { return Ok(()) };
-    let mut table = String::new();
-    // Also search `internal_requests.rs`, which handles the requests that wrap another request.
-    for file in ["broker/src/dispatch.rs", "broker/src/dispatch/internal_requests.rs"] {
-        table += &fs::read_to_string(root.join(file)).map_err(|e| format!("{file}: {e}"))?;
-    }
-    for file in found.flatten() {
-        let name = file.file_name().to_string_lossy().to_string();
-        let Some(stem) = name.strip_suffix(".rs") else { continue };
-        if stem != "mod" && !has_no_handler(&handlers.join(&name)) && !mentions(&table, stem) {
-            violations.push(format!("broker/src/handlers/{name}: {stem} is not used in broker/src/dispatch.rs"));
-        }
-    }
-    Ok(())
-}
-
-/// Whether the file contains only shared code and no handler.
-fn has_no_handler(file: &Path) -> bool {
-    fs::read_to_string(file).is_ok_and(|text| !text.contains("fn handle"))
-}
-
-fn mentions(table: &str, stem: &str) -> bool {
-    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    table.split(|c: char| !is_word(c)).any(|word| word == stem)
 }
 
 #[cfg(test)]

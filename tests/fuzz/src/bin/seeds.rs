@@ -8,7 +8,7 @@ use test_support::fuzz::{certificate_chain, registry, sasl, schemas, tls_records
 use test_support::golden::corpus;
 
 #[allow(dead_code)]
-#[path = "../../../../broker/src/http/framing.rs"]
+#[path = "../../../../broker/http-api/src/framing.rs"]
 mod framing;
 
 #[allow(dead_code)]

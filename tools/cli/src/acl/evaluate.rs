@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::admin::acls::{AccessControlEntry, AclBinding, Operation, Permission, WILDCARD};
+use toolkit::admin::acls::{AccessControlEntry, AclBinding, Operation, Permission, WILDCARD};
 
 /// The access to check against the ACLs of one resource.
 pub(super) struct AccessRequest<'a> {
@@ -68,7 +68,7 @@ fn allows(entry: &AccessControlEntry, operation: Operation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::acls::{Pattern, Resource, ResourcePattern};
+    use toolkit::admin::acls::{Pattern, Resource, ResourcePattern};
 
     fn acl(principal: &str, host: &str, operation: Operation, permission: Permission) -> AclBinding {
         let pattern =

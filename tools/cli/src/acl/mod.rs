@@ -18,16 +18,16 @@ use self::syntax::{
     OperationList, OperationOrRole, format_operation, format_principal, format_resource_pattern, parse_operation_list,
     parse_operation_or_role, parse_resource_pattern, principal,
 };
-use crate::admin::acls::{
+use toolkit::admin::acls::{
     self, AccessControlEntry, AclBinding, AclFilter, Operation, Pattern, Permission, Resource, ResourcePattern,
     WILDCARD,
 };
-use crate::admin::configs::{self, ResourceType, source};
-use crate::admin::nodes;
-use crate::error::{Failure, Outcome};
+use toolkit::admin::configs::{self, ResourceType, source};
+use toolkit::admin::nodes;
+use toolkit::error::{Failure, Outcome};
 use crate::static_users;
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, Results, print_as};
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, Results, print_as};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {

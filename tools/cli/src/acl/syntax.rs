@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::admin::acls::{CLUSTER_NAME, Operation, Pattern, Resource, ResourcePattern, WILDCARD};
+use toolkit::admin::acls::{CLUSTER_NAME, Operation, Pattern, Resource, ResourcePattern, WILDCARD};
 
 /// The resource types, in the order in which error messages list them.
 const RESOURCE_TYPES: [(&str, Resource); 5] = [

@@ -13,9 +13,9 @@ use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
 use tokio::time::sleep;
 
 use super::progress::Progress;
-use crate::admin::configs::topic_overrides;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_result};
+use toolkit::admin::configs::topic_overrides;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_result};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const HOLD_KEY: &str = "ottla.retention.hold.until";
@@ -61,7 +61,7 @@ struct WaitArgs {
 pub(crate) async fn status(connection: &Connection) -> Result<Option<BackupResponse>, ClientError> {
     // The release that added the request also added this version.
     const METADATA_VERSION: i16 = 3;
-    match crate::admin::max_metadata_version(connection).await? >= Some(METADATA_VERSION) {
+    match toolkit::admin::max_metadata_version(connection).await? >= Some(METADATA_VERSION) {
         true => send(connection, &BackupRequest::default()).await.map(Some),
         false => Ok(None),
     }

@@ -7,9 +7,9 @@ use clap::Args;
 use client::health::{duration, size};
 use tokio::time::sleep;
 
-use crate::clock::now_ms;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_result};
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_result};
 
 /// A generation that was written this recently probably belongs to a running cluster.
 const IN_USE_MS: i64 = 60 * 60 * 1000;

@@ -3,9 +3,9 @@
 use archive::{Archive, PointKey, format_time};
 use serde::Serialize;
 
-use crate::error::{Outcome, add_failure};
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, or_empty, print_as};
+use toolkit::error::{Outcome, add_failure};
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, or_empty, print_as};
 
 #[derive(Serialize)]
 struct ListedGeneration<'a> {

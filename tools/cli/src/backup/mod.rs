@@ -15,9 +15,9 @@ use bucket::Bucket;
 use clap::{Args, Subcommand};
 use client::Target;
 
-use crate::CLIENT_ID;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::OutputArgs;
+use toolkit::CLIENT_ID;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::OutputArgs;
 pub(crate) use cluster_requests::status;
 use cluster_requests::{NowArgs, RestoreTopicArgs};
 use delete::DeleteArgs;
@@ -110,12 +110,6 @@ impl BucketArgs {
 async fn running_generation(target: &Target) -> Option<String> {
     let cluster = target.connect(CLIENT_ID).await.ok()?;
     cluster_requests::enabled_status(&cluster).await.ok().map(|status| status.generation)
-}
-
-impl From<ArchiveError> for Failure {
-    fn from(error: ArchiveError) -> Failure {
-        Failure::Input(error.to_string())
-    }
 }
 
 pub(crate) async fn run(target: &Target, command: &BackupCommand) -> Outcome {

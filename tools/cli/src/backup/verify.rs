@@ -5,8 +5,8 @@ use client::health::size;
 use serde_json::json;
 
 use super::progress::Progress;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{Format, OutputArgs, print_line, print_result};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{Format, OutputArgs, print_line, print_result};
 
 pub(super) async fn run(archive: &Archive, key: &PointKey, output: OutputArgs) -> Outcome {
     let (mut progress, mut damage) = (None, Vec::new());

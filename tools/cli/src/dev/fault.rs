@@ -8,10 +8,10 @@ use http_client::{HttpLimits, HttpRequest, HttpUrl, http_request, percent_encode
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::error::{Failure, Outcome};
-use crate::table::Table;
-use crate::terminal_output::{Format, OutputArgs, print_as};
-use crate::value_parsers::duration_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Table;
+use toolkit::terminal_output::{Format, OutputArgs, print_as};
+use toolkit::value_parsers::duration_ms;
 
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), response_max_bytes: 64 << 20 };
 const FILTER_FIELDS: [&str; 5] = ["api", "topic", "group", "client_id", "node"];

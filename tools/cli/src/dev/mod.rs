@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use clap::{Args, value_parser};
 use dev_cluster::{DevConfig, InitialTopic};
 
-use crate::value_parsers::{config_entry, key_value};
+use toolkit::value_parsers::{config_entry, key_value};
 
 #[derive(Debug, Args)]
 pub(crate) struct DevArgs {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::connectivity::{self, ConnectivityError, ReachedBroker};
 use super::report::Finding;
 use super::tls_sasl;
-use crate::CLIENT_ID;
+use toolkit::CLIENT_ID;
 use crate::health::Membership;
 use crate::quorum_loss::RESIGN_TIME;
 

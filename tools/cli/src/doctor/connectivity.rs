@@ -11,7 +11,7 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use super::detect_protocol::{self, DetectedProtocol, connect};
-use crate::CLIENT_ID;
+use toolkit::CLIENT_ID;
 
 /// The maximum number of resolved addresses to try per host name.
 const ADDRESSES_MAX: usize = 8;

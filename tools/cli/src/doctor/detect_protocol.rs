@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::CLIENT_ID;
+use toolkit::CLIENT_ID;
 
 /// The largest plausible ApiVersions response. Kafka's is about a kilobyte.
 const RESPONSE_MAX_BYTES: usize = 1 << 20;

@@ -13,9 +13,9 @@ use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
 use tokio::time::timeout;
 
 use super::advertised::ConnectedBroker;
-use crate::CLIENT_ID;
-use crate::admin::groups::SHARE;
-use crate::admin::{api_versions, is_ottla, partial_queries, share_groups};
+use toolkit::CLIENT_ID;
+use toolkit::admin::groups::SHARE;
+use toolkit::admin::{api_versions, is_ottla, partial_queries, share_groups};
 use crate::health::{Membership, min_isrs};
 
 /// The maximum number of groups to check for lag. Each takes several requests.

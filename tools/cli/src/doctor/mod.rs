@@ -23,8 +23,8 @@ use clap::Args;
 use client::Target;
 use client::health::LAG_THRESHOLD;
 
-use crate::error::Outcome;
-use crate::terminal_output::OutputArgs;
+use toolkit::error::Outcome;
+use toolkit::terminal_output::OutputArgs;
 use connectivity::{ReachedBroker, format_addresses};
 use report::{Finding, Report};
 
@@ -47,7 +47,7 @@ pub(crate) struct DoctorArgs {
 }
 
 fn timeout_ms(text: &str) -> Result<u64, String> {
-    let timeout_ms = crate::value_parsers::duration_ms(text)?;
+    let timeout_ms = toolkit::value_parsers::duration_ms(text)?;
     (100..=600_000)
         .contains(&timeout_ms)
         .then_some(timeout_ms)
@@ -100,7 +100,7 @@ async fn check_bootstrap(
     target: &Target,
     check_timeout: Duration,
     report: &mut Report,
-) -> Result<Option<(String, ReachedBroker)>, crate::error::Failure> {
+) -> Result<Option<(String, ReachedBroker)>, toolkit::error::Failure> {
     let (mut bootstrap, mut reachable) = (None, Vec::new());
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
         match connectivity::reach(address, &target.security, check_timeout).await {

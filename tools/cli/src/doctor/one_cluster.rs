@@ -14,7 +14,7 @@ use security::ClientSecurity;
 use tokio::time::{sleep, timeout};
 
 use super::report::Finding;
-use crate::CLIENT_ID;
+use toolkit::CLIENT_ID;
 
 /// A difference must last for this many comparisons, because the cluster may be changing.
 const ATTEMPTS: usize = 3;

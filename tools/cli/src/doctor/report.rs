@@ -2,8 +2,8 @@
 
 pub(super) use client::health::{Finding, Level};
 
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{Format, OutputArgs, print_as, print_text};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
 
 /// Returns the label at the start of a finding's line.
 fn level_label(level: Level) -> &'static str {

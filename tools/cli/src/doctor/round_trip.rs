@@ -12,8 +12,8 @@ use protocol::records::Codec;
 use tokio::time::timeout;
 
 use super::report::Finding;
-use crate::admin::topics::{self, BROKER_DEFAULT};
-use crate::clock::now_ms;
+use toolkit::admin::topics::{self, BROKER_DEFAULT};
+use toolkit::clock::now_ms;
 
 /// The name prefix of the temporary topic. The leading underscores keep the topic out of subscription patterns and
 /// listings.

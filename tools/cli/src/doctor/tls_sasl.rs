@@ -9,9 +9,9 @@ use security::{CertificateInfo, ClientSecurity};
 use tokio::time::timeout;
 
 use super::report::Finding;
-use crate::CLIENT_ID;
-use crate::clock::now_ms;
-use crate::error::authentication_remedy;
+use toolkit::CLIENT_ID;
+use toolkit::clock::now_ms;
+use toolkit::error::authentication_remedy;
 
 const TLS_CHECK: &str = "tls";
 const SASL_CHECK: &str = "login";

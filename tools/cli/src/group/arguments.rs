@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 use client::StartOffset;
 
-use crate::clock::parse_timestamp_ms;
-use crate::terminal_output::OutputArgs;
+use toolkit::clock::parse_timestamp_ms;
+use toolkit::terminal_output::OutputArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {

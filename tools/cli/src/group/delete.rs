@@ -4,9 +4,9 @@ use client::Cluster;
 use serde_json::json;
 
 use super::arguments::{GroupDeleteArgs, GroupDeleteOffsetsArgs};
-use crate::admin::{groups, partition_args, share_groups};
-use crate::error::{Failure, Outcome, add_failure};
-use crate::terminal_output::Results;
+use toolkit::admin::{groups, partition_args, share_groups};
+use toolkit::error::{Failure, Outcome, add_failure};
+use toolkit::terminal_output::Results;
 
 pub(super) async fn groups(cluster: &Cluster, args: &GroupDeleteArgs) -> Outcome {
     let (mut outcome, mut results) = (Ok(()), Results::new(args.output));

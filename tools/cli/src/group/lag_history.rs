@@ -10,10 +10,10 @@ use client::{
 use serde::Serialize;
 
 use super::arguments::GroupDescribeArgs;
-use crate::clock::now_ms;
-use crate::error::{Failure, Outcome};
-use crate::table::Table;
-use crate::terminal_output::{or_empty, print_as};
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Table;
+use toolkit::terminal_output::{or_empty, print_as};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const MINUTE_MS: i64 = 60_000;

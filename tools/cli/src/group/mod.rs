@@ -15,11 +15,11 @@ use serde::Serialize;
 
 pub(crate) use self::arguments::GroupCommand;
 use self::arguments::GroupDescribeArgs;
-use crate::admin::{groups, partial_queries, share_groups};
-use crate::clock::now_ms;
-use crate::error::{Failure, Outcome};
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, commas, or_empty, print_as};
+use toolkit::admin::{groups, partial_queries, share_groups};
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, commas, or_empty, print_as};
 
 /// The maximum number of partitions for which the time lag (the age of the oldest unconsumed record) is looked up.
 const TIME_LAG_PARTITIONS_MAX: usize = 1000;

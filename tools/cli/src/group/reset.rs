@@ -8,10 +8,10 @@ use protocol::ErrorCode;
 use security::escape;
 
 use super::arguments::{GroupResetArgs, ResetTarget};
-use crate::admin::{groups, partition_args, share_groups};
-use crate::error::{Failure, Outcome};
-use crate::table::Table;
-use crate::terminal_output::{or_empty, print_as};
+use toolkit::admin::{groups, partition_args, share_groups};
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Table;
+use toolkit::terminal_output::{or_empty, print_as};
 
 pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     let GroupResetArgs { group, to, topics, share, dry_run, output } = args;

@@ -7,8 +7,8 @@ use http_client::{HttpLimits, HttpRequest, HttpUrl, bearer_authorization, http_r
 use security::{ClientTls, Secret, TlsSettings, base64};
 use serde_json::Value;
 
-use crate::error::Failure;
-use crate::small_file::read_text;
+use toolkit::error::Failure;
+use toolkit::small_file::read_text;
 
 /// An object has at most 1.5 MiB in etcd, and grows as JSON.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(20), response_max_bytes: 4 << 20 };

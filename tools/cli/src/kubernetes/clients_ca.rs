@@ -7,7 +7,7 @@ use serde_json::json;
 use super::ReconcileArgs;
 use super::api::{Api, text_in};
 use super::resource::{Problem, Reason, log};
-use crate::clock::{now_ms, parse_timestamp_ms};
+use toolkit::clock::{now_ms, parse_timestamp_ms};
 
 const VALIDITY_DAYS: u32 = 3650;
 /// Half of the time by which certificates are backdated.

@@ -18,8 +18,8 @@ use client::Target;
 use http_client::percent_encoded;
 
 use self::api::Api;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_result};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_result};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KubernetesCommand {

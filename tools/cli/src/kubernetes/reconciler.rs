@@ -9,8 +9,8 @@ use super::api::Api;
 use super::resource::{Collection, Kind, Problem, Resource, Verdict, log};
 use super::users::StoredPasswords;
 use super::{ReconcileArgs, topics, users};
-use crate::error::{Failure, Outcome};
-use crate::interrupts::Interrupts;
+use toolkit::error::{Failure, Outcome};
+use toolkit::interrupts::Interrupts;
 
 const CLIENT_ID: &str = "ottla-reconciler";
 const RETRY_DELAY: Duration = Duration::from_secs(5);

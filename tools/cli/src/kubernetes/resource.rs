@@ -9,8 +9,8 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::api::{self, Api};
-use crate::clock::now_ms;
-use crate::error::{Failure, Outcome};
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
 
 pub(super) const GROUP: &str = "kafka.strimzi.io";
 pub(super) const CLUSTER_LABEL: &str = "strimzi.io/cluster";

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict};
-use crate::admin::topics;
-use crate::error::Failure;
+use toolkit::admin::topics;
+use toolkit::error::Failure;
 use crate::topic::apply::requests;
 
 const FINALIZER: &str = "ottla/delete-topic";

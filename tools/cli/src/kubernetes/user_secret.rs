@@ -9,7 +9,7 @@ use super::api::{self, text_in};
 use super::clients_ca;
 use super::reconciler::Pass;
 use super::resource::{CLUSTER_LABEL, Problem, Reason, Resource};
-use crate::clock::now_ms;
+use toolkit::clock::now_ms;
 use crate::user::credentials::generate_password;
 
 const KIND: &str = "KafkaUser";

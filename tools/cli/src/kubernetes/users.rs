@@ -18,8 +18,8 @@ use super::clients_ca;
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict, log};
 use super::user_secret::UserSecret;
-use crate::admin::scram::{self, ITERATIONS};
-use crate::error::Failure;
+use toolkit::admin::scram::{self, ITERATIONS};
+use toolkit::error::Failure;
 use crate::user::{access, credentials};
 
 /// The brokers store only a hash, so a password that was changed by hand, or by a restore, is corrected only by storing it

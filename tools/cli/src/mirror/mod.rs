@@ -12,10 +12,10 @@ use re2::Pattern;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::admin::max_metadata_version;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_as, print_result};
-use crate::value_parsers::duration_ms;
+use toolkit::admin::max_metadata_version;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_as, print_result};
+use toolkit::value_parsers::duration_ms;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -4,8 +4,8 @@ use client::health::duration;
 use client::mirror::{MirrorStatus, PartitionStatus, TopicStatus};
 use security::escape;
 
-use crate::table::Table;
-use crate::terminal_output::or_empty;
+use toolkit::table::Table;
+use toolkit::terminal_output::or_empty;
 
 pub(super) fn describe(mirrors: &[MirrorStatus]) -> String {
     match mirrors {

@@ -10,8 +10,8 @@ use loadgen::{ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLe
 use protocol::records::Codec;
 
 use super::quantity::{bytes, duration};
-use crate::terminal_output::OutputArgs;
-use crate::value_parsers::{acks, codec, key_value};
+use toolkit::terminal_output::OutputArgs;
+use toolkit::value_parsers::{acks, codec, key_value};
 
 /// The default measurement and warm-up durations.
 const DEFAULT_DURATION: Duration = Duration::from_secs(10);

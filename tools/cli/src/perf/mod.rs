@@ -17,22 +17,12 @@ use loadgen::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPos
 pub(crate) use self::arguments::PerfCommand;
 use self::arguments::{PerfConsumeArgs, PerfProduceArgs, PerfRunArgs};
 use self::progress::ProgressPrinter;
-use crate::error::{Failure, Outcome};
-use crate::interrupts::Interrupts;
-use crate::small_file::read_text;
+use toolkit::error::{Failure, Outcome};
+use toolkit::interrupts::Interrupts;
+use toolkit::small_file::read_text;
 
 /// The batch size used to fill the topic before a consume test.
 const FILL_BATCH_BYTES: usize = 256 << 10;
-
-impl From<LoadError> for Failure {
-    fn from(error: LoadError) -> Failure {
-        match error {
-            LoadError::Client(error) => Failure::Client(error),
-            LoadError::Workload(text) => Failure::Input(text),
-            error @ LoadError::System { .. } => Failure::Input(error.to_string()),
-        }
-    }
-}
 
 /// Returns the number of runtime worker threads.
 pub(crate) fn threads(subcommand: &PerfCommand) -> usize {

@@ -5,10 +5,10 @@ use loadgen::{RebalanceBenchmark, RebalanceResults};
 
 use super::arguments::PerfRebalanceArgs;
 use super::topic_name;
-use crate::error::Outcome;
-use crate::interrupts::Interrupts;
-use crate::table::Table;
-use crate::terminal_output::print_as;
+use toolkit::error::Outcome;
+use toolkit::interrupts::Interrupts;
+use toolkit::table::Table;
+use toolkit::terminal_output::print_as;
 
 pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
     let workload = RebalanceBenchmark {

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use loadgen::{ClientSummary, Latency, Summary};
 
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, print_as};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_as};
 
 pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
     print_as(output, summary, text)

@@ -10,12 +10,12 @@ use super::progress::{self, Progress};
 use super::report::Report;
 use super::snapshot::Snapshot;
 use super::{WaitArgs, require_sizes, start, submit, topic_partition};
-use crate::admin::configs::{self, ResourceType};
-use crate::admin::elections::{self, ElectionType};
-use crate::error::{Failure, Outcome};
+use toolkit::admin::configs::{self, ResourceType};
+use toolkit::admin::elections::{self, ElectionType};
+use toolkit::error::{Failure, Outcome};
 use crate::quorum_loss::warn_if_stale;
-use crate::terminal_output::{OutputArgs, commas, print_as};
-use crate::value_parsers::size_bytes;
+use toolkit::terminal_output::{OutputArgs, commas, print_as};
+use toolkit::value_parsers::size_bytes;
 
 const THROTTLE_KEY: &str = "ottla.reassignment.bytes.per.second";
 

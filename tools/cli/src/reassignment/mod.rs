@@ -18,18 +18,12 @@ use protocol::ErrorCode;
 use replica_planner::{Move, Partition, PlanError};
 
 use self::snapshot::Snapshot;
-use crate::admin::reassignments;
-use crate::error::{Failure, Outcome};
+use toolkit::admin::reassignments;
+use toolkit::error::{Failure, Outcome};
 pub(crate) use progress::WaitArgs;
 
 /// The planned replicas of the partitions that move.
 type Targets = BTreeMap<TopicPartition, Vec<i32>>;
-
-impl From<PlanError> for Failure {
-    fn from(error: PlanError) -> Failure {
-        Failure::Input(error.to_string())
-    }
-}
 
 fn topic_partition(partition: &Partition) -> TopicPartition {
     TopicPartition::new(partition.topic.clone(), partition.index)

@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 
 use super::snapshot::Snapshot;
 use super::{Targets, topic_partition};
-use crate::error::Failure;
-use crate::terminal_output::commas;
-use crate::value_parsers::duration_ms;
+use toolkit::error::Failure;
+use toolkit::terminal_output::commas;
+use toolkit::value_parsers::duration_ms;
 
 /// The poll interval doubles between these bounds, so that small moves return quickly and large ones cause little load.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);

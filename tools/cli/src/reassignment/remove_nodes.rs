@@ -16,8 +16,8 @@ use tokio::time::{Instant, sleep};
 
 use super::snapshot::Snapshot;
 use super::{WaitArgs, progress};
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{OutputArgs, commas, print_result};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, commas, print_result};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The most IDs that one range may cover.

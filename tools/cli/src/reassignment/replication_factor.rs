@@ -7,7 +7,7 @@ use replica_planner::{Move, change_replication_factor, check_disk_space};
 
 use super::snapshot::Snapshot;
 use super::{WaitArgs, progress, require_sizes};
-use crate::error::{Failure, Outcome};
+use toolkit::error::{Failure, Outcome};
 
 fn plan<'a>(snapshot: &'a Snapshot, topic: &str, factor: NonZeroUsize) -> Result<Vec<Move<'a>>, Failure> {
     require_sizes(snapshot)?;

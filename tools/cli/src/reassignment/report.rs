@@ -7,8 +7,8 @@ use replica_planner::{Layout, Move};
 use serde::Serialize;
 
 use super::progress::Progress;
-use crate::table::Table;
-use crate::terminal_output::commas;
+use toolkit::table::Table;
+use toolkit::terminal_output::commas;
 
 /// The table of moves is cut off after this many rows. The JSON output has all moves.
 const LISTED_MOVES_MAX: usize = 20;

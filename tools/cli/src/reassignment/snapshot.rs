@@ -8,7 +8,7 @@ use protocol::messages::DescribeClusterRequest;
 use replica_planner::{Broker, Layout, Partition};
 
 use super::topic_partition;
-use crate::admin::{nodes, reassignments};
+use toolkit::admin::{nodes, reassignments};
 
 /// The state of a cluster, as far as moving replicas depends on it.
 #[derive(Debug, Default)]

@@ -15,15 +15,15 @@ use serde::Serialize;
 use serde_json::json;
 
 use self::apply::TopicApplyArgs;
-use crate::admin::configs::{self, ResourceType};
-use crate::admin::topics::{self, BROKER_DEFAULT};
-use crate::admin::{delete_records, partial_queries};
-use crate::error::{Outcome, add_failure};
+use toolkit::admin::configs::{self, ResourceType};
+use toolkit::admin::topics::{self, BROKER_DEFAULT};
+use toolkit::admin::{delete_records, partial_queries};
+use toolkit::error::{Outcome, add_failure};
 use crate::quorum_loss::warn_if_stale;
 use crate::reassignment::{self, WaitArgs};
-use crate::table::Table;
-use crate::terminal_output::{Format, OutputArgs, Results, commas, or_empty, print_as, print_result, print_text};
-use crate::value_parsers::config_entry;
+use toolkit::table::Table;
+use toolkit::terminal_output::{Format, OutputArgs, Results, commas, or_empty, print_as, print_result, print_text};
+use toolkit::value_parsers::config_entry;
 
 /// The maximum number of topics that `topic list` warns about by name.
 const WARNINGS_MAX: usize = 10;

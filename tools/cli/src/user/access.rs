@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::Cluster;
 use config_files::DeclaredAcl;
 
-use crate::admin::acls::{
+use toolkit::admin::acls::{
     self, AccessControlEntry, AclBinding, CLUSTER_NAME, Operation, Pattern, Permission, Resource, ResourcePattern,
 };
-use crate::admin::quotas;
-use crate::error::{Failure, Outcome};
+use toolkit::admin::quotas;
+use toolkit::error::{Failure, Outcome};
 
 /// The quota entity type of users.
 const USER_ENTITY_TYPE: &str = "user";

@@ -13,10 +13,10 @@ use security::{Mechanism, Secret, base64};
 use serde::Serialize;
 
 use super::{access, credentials};
-use crate::admin::scram::ITERATIONS;
+use toolkit::admin::scram::ITERATIONS;
 use crate::declaration_files;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{Format, OutputArgs, print_as, print_text};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
 
 #[derive(Debug, Args)]
 pub(crate) struct UserApplyArgs {

@@ -3,8 +3,8 @@
 use client::Cluster;
 use security::{Mechanism, Secret};
 
-use crate::admin::scram::{self, NewCredential};
-use crate::error::{Failure, Outcome};
+use toolkit::admin::scram::{self, NewCredential};
+use toolkit::error::{Failure, Outcome};
 
 /// The length of a generated password, which gives about 139 bits of entropy.
 const PASSWORD_LENGTH: usize = 24;

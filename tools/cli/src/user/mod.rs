@@ -14,12 +14,12 @@ use serde::Serialize;
 
 use self::apply::UserApplyArgs;
 use self::credentials::{describe_user, exists, generate_password};
-use crate::admin::scram::{self, ITERATIONS};
-use crate::error::{Failure, Outcome, add_failure};
-use crate::small_file::read_text;
+use toolkit::admin::scram::{self, ITERATIONS};
+use toolkit::error::{Failure, Outcome, add_failure};
+use toolkit::small_file::read_text;
 use crate::static_users;
-use crate::table::Table;
-use crate::terminal_output::{OutputArgs, Results, or_empty, print_as};
+use toolkit::table::Table;
+use toolkit::terminal_output::{OutputArgs, Results, or_empty, print_as};
 
 /// The maximum size of a password read from standard input.
 const PASSWORD_MAX_BYTES: u64 = 64 << 10;

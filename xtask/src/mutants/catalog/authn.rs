@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "request-served-before-authentication",
-        file: "broker/src/dispatch.rs",
+        file: "broker/server/src/dispatch.rs",
         find: "if is_authn_api { SessionValidity::Valid } else { session.validity() }",
         replace: "if is_authn_api || !session.has_authenticated() { SessionValidity::Valid } else { session.validity() }",
         package: "broker",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "reauthentication-changes-principal",
-        file: "broker/src/authn/sasl_session.rs",
+        file: "broker/access/src/authn/sasl_session.rs",
         find: "if *previous != principal {",
         replace: "if previous.is_token_authenticated != principal.is_token_authenticated {",
         package: "broker",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "deleted-user-stays-connected",
-        file: "broker/src/authn/sasl_session.rs",
+        file: "broker/access/src/authn/sasl_session.rs",
         find: "Some(identity) if identity.is_stored && !self.is_still_stored(identity) => SessionValidity::Revoked,",
         replace: "Some(identity) if !identity.is_stored && !self.is_still_stored(identity) => SessionValidity::Revoked,",
         package: "broker",
@@ -35,10 +35,10 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "partial-certificate-renewal-applied",
-        file: "broker/src/authn/certificates.rs",
+        file: "broker/access/src/authn/certificates.rs",
         find: "        } else if !std::mem::replace(&mut last_check.is_handled, true) {",
         replace: "        }\n        if !std::mem::replace(&mut last_check.is_handled, true) {",
-        package: "broker",
+        package: "access",
         target: "lib",
         test: "authn::certificates::tests::certificates_reload_only_when_files_are_consistent_and_stable",
         consequence: "a partly written certificate renewal is applied",

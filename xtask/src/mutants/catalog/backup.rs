@@ -5,7 +5,7 @@ use super::Mutant;
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "segment-evicted-before-upload",
-        file: "broker/src/partition/tiering/backup_state.rs",
+        file: "broker/partition/src/tiering/backup_state.rs",
         find: "let uploaded_offset = self.replication_start_offset();",
         replace: "let uploaded_offset = self.tier().map_or(0, |_| i64::MAX);",
         package: "ottla",
@@ -15,7 +15,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "eviction-ignores-tier-check",
-        file: "broker/src/partition/tiering/backup_state.rs",
+        file: "broker/partition/src/tiering/backup_state.rs",
         find: "check.next_offset.min(uploaded_offset)",
         replace: "check.next_offset.max(uploaded_offset)",
         package: "ottla",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "retention-ignores-backup",
-        file: "broker/src/partition/maintenance/retention.rs",
+        file: "broker/partition/src/maintenance/retention.rs",
         find: "apply_retention_below(self.restorable_end_offset())",
         replace: "apply_retention_below(self.restorable_end_offset().saturating_add(i64::MAX))",
         package: "ottla",
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "tombstone-removed-before-upload",
-        file: "broker/src/partition/tiering/backup_state.rs",
+        file: "broker/partition/src/tiering/backup_state.rs",
         find: "limits = CompactionLimits { end_offset, tombstone_end_offset };",
         replace: "limits = CompactionLimits { end_offset, tombstone_end_offset: tombstone_end_offset.max(end_offset) };",
         package: "ottla",

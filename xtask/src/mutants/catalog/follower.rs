@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "follower-applies-retention",
-        file: "broker/src/partition/maintenance/retention.rs",
+        file: "broker/partition/src/maintenance/retention.rs",
         find: "config().delete && self.is_leader()",
         replace: "config().delete",
         package: "ottla",
@@ -85,7 +85,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "follower-log-start-not-saved",
-        file: "broker/src/partition/replica/log_start.rs",
+        file: "broker/partition/src/replica/log_start.rs",
         find: "self.expect_deletion(offset);",
         replace: "self.expect_deletion(0);",
         package: "ottla",

@@ -13,8 +13,8 @@ use config_files::{Change, DeclaredTopic, ParsedTopic, Plan};
 use serde::Serialize;
 
 use crate::declaration_files;
-use crate::error::{Failure, Outcome};
-use crate::terminal_output::{Format, OutputArgs, print_as, print_text};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicApplyArgs {

@@ -1,0 +1,5 @@
+//! Authentication, authorization and quotas.
+
+pub mod authn;
+pub mod authz;
+pub mod quota;
