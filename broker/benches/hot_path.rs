@@ -1,4 +1,4 @@
-//! Benchmarks of complete requests, sent one at a time over loopback to an in-process broker: `cargo bench -p broker`.
+//! Benchmarks of complete requests, sent one at a time over loopback to an in-process broker: `cargo bench --profile dist -p broker`.
 //! ApiVersions measures the fixed cost of any request.
 
 #![allow(clippy::unwrap_used, reason = "a measurement fails by panicking")]

@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn every_suite_has_a_row_and_every_row_names_what_exists() {
         let files = paths::source_files(&paths::root()).unwrap();
-        let checks = checks::checks(Tier::Standard, &[]).unwrap();
+        let checks = checks::checks(Tier::Full, &[]).unwrap();
         let targets = files.iter().filter_map(|file| {
             let name = file.strip_prefix("tests/")?;
             name.strip_suffix("/main.rs").or(name.strip_suffix(".rs")).filter(|name| !name.contains('/'))

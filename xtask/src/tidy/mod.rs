@@ -1,5 +1,5 @@
 //! Checks repository conventions: dependencies between crates, features, deletions, file length and names, forbidden
-//! words, the tests named in `tests/INVARIANTS.md`, Markdown links, and the manual's size.
+//! words, the tests named in `tests/INVARIANTS.md`, Markdown links, and the README's list of pages.
 //!
 //! Untracked files are checked too unless they are ignored, so that violations show up before the commit.
 

@@ -1,6 +1,6 @@
 //! Measures topic replay time, memory use and lookup time with 100,000 schemas.
 //!
-//! Run with `cargo bench -p registry`.
+//! Run with `cargo bench --profile dist -p registry`.
 
 #![allow(clippy::unwrap_used, reason = "a measurement fails by panicking")]
 
