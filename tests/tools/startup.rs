@@ -168,7 +168,8 @@ fn kafka_default_server_properties_start_the_broker() {
          log.dirs={}/data\nlog.retention.hours=168\n",
         directory.path().display()
     );
-    fs::write(&file, settings.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    fs::write(&file, format!("\u{feff}{settings}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .unwrap();
     for name in ["kafka-server-start.sh", "broker"] {
         let mut command = ottla();
         command.arg(name).args((name == "broker").then_some("--config")).arg(&file);

@@ -265,7 +265,10 @@ fn utf16_bom_and_json_escapes_are_decoded() {
     let latin = directory.path().join("latin.yaml");
     fs::write(&latin, b"- a\n# Gr\xfc\xdfe\n").unwrap();
     let (code, _, error) = tool(&broker, &["topic", "apply", "-f", latin.to_str().unwrap()], "");
-    assert!(code == Some(1) && error.contains("line 2 is neither UTF-8 nor UTF-16"), "{error}");
+    assert!(
+        code == Some(1) && error.contains("latin.yaml: line 2 is not valid UTF-8: save the file as UTF-8"),
+        "{error}"
+    );
 }
 
 #[test]

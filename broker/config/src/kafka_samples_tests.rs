@@ -258,7 +258,7 @@ fn environments_of_kafka_images_load() {
 }
 
 #[test]
-fn properties_file_loads_in_any_encoding_and_line_ending() {
+fn properties_file_loads_with_any_byte_order_mark_and_line_ending() {
     let file = "node.id=7\r\nlisteners = PLAINTEXT://127.0.0.1:7,\\\r\n  INNER://:8 \r\nlog.dirs=/dätä\t\r\n\
                 listener.security.protocol.map:INNER:PLAINTEXT,PLAINTEXT:PLAINTEXT\r\nbroker.rack=1\r\nbroker.rack=z\\u00f6ne\r\n";
     let utf16 = |order: fn(u16) -> [u8; 2]| file.encode_utf16().flat_map(order).collect::<Vec<u8>>();
@@ -268,12 +268,9 @@ fn properties_file_loads_in_any_encoding_and_line_ending() {
         file.replace("\r\n", "\n").into_bytes(),
         file.replace("\r\n", "\r").into_bytes(),
         [b"\xef\xbb\xbf", file.as_bytes()].concat(),
-        [b"# caf\xe9\n", file.as_bytes()].concat(),
-        [file.as_bytes(), b"client.id=\x93x\x94\n\0\0\0\0"].concat(),
+        [file.as_bytes(), b"\0\0\0\0"].concat(),
         [b"\xff\xfe", &little[..]].concat(),
         [b"\xfe\xff", &big[..]].concat(),
-        little,
-        big,
     ] {
         let on_disk = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(on_disk.path(), &bytes).unwrap();
@@ -284,6 +281,19 @@ fn properties_file_loads_in_any_encoding_and_line_ending() {
         assert_eq!(listeners, ["PLAINTEXT://127.0.0.1:7", "INNER://:8"]);
         assert_eq!((config.node_id, config.rack.as_deref()), (7, Some("zöne")));
         assert_eq!(config.data_dir().to_str(), Some("/dätä"));
+    }
+}
+
+#[test]
+fn properties_file_in_another_encoding_is_refused() {
+    let utf16 = |order: fn(u16) -> [u8; 2]| "node.id=7\n".encode_utf16().flat_map(order).collect::<Vec<u8>>();
+    for bytes in [b"broker.rack=caf\xe9\n".to_vec(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+        let on_disk = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(on_disk.path(), &bytes).unwrap();
+        let input = ConfigInput { file: Some(on_disk.path().into()), ..ConfigInput::default() };
+        let error = ConfigSource::load(&input).unwrap_err().to_string();
+        let location = format!("{}: line 1 ", on_disk.path().display());
+        assert!(error.contains(&location) && error.contains("save the file as UTF-8"), "{error}");
     }
 }
 

@@ -218,18 +218,11 @@ impl Loader {
             Vec::new()
         });
         let mut settings = BTreeMap::new();
-        for properties::Property { key, value, line, is_utf8 } in properties {
+        for properties::Property { key, value, line } in properties {
             let setting = Setting::new(&value, Origin::File(path.into(), line));
             // Skip a line of only invisible characters, such as the NUL bytes that a crash can leave in a file.
             if !strip_invisible(&key).is_empty() || !setting.value.is_empty() {
                 self.likely_mistakes.extend(setting.likely_mistake(&key));
-                if !is_utf8 {
-                    let (key, origin) = (strip_invisible(&key), &setting.origin);
-                    self.warnings.push(format!(
-                        "{key} ({origin}) contains invalid UTF-8, which is read as Windows-1252; save the file as \
-                         UTF-8"
-                    ));
-                }
                 settings.insert(strip_invisible(&key), setting);
             }
         }

@@ -1,9 +1,9 @@
 //! Reads standard input as chunks of lines.
 //!
-//! A line may contain arbitrary bytes. Artifacts of how a file was saved are removed: line endings, a byte-order mark,
-//! UTF-16 encoding and trailing blank lines.
+//! A line may contain arbitrary bytes, which are never decoded. Only line endings (LF or CRLF) and trailing blank lines
+//! are removed.
 
-use std::io::{self, BufRead, BufReader, Cursor, IsTerminal, Read};
+use std::io::{self, BufRead, BufReader, IsTerminal, Read};
 
 use tokio::sync::mpsc;
 
@@ -18,7 +18,6 @@ const READ_BYTES: usize = 64 << 10;
 /// The maximum length of a whitespace-only line that counts as blank. This bounds the memory for blank lines, which are
 /// held back because trailing ones are dropped.
 const BLANK_MAX_BYTES: usize = 256;
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Lines without their line endings.
 pub type Chunk = io::Result<Vec<Vec<u8>>>;
@@ -28,7 +27,7 @@ pub type Chunk = io::Result<Vec<Vec<u8>>>;
 pub(crate) fn line_chunks() -> mpsc::Receiver<Chunk> {
     let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
     std::thread::spawn(move || {
-        let mut input = Lines::new(Box::new(io::stdin()), io::stdin().is_terminal());
+        let mut input = Lines::new(io::stdin(), io::stdin().is_terminal());
         loop {
             let chunk = input.next_chunk();
             let is_last = !matches!(&chunk, Ok(lines) if !lines.is_empty());
@@ -40,20 +39,19 @@ pub(crate) fn line_chunks() -> mpsc::Receiver<Chunk> {
     receiver
 }
 
-struct Lines {
-    input: BufReader<Box<dyn Read>>,
+struct Lines<R> {
+    input: BufReader<R>,
     /// Whether standard input is a terminal. There, an empty line is intentional and is sent immediately.
     is_interactive: bool,
-    has_started: bool,
     has_content: bool,
     /// Blank lines are held back until a line with content shows that they are not the end of the input.
     pending_blank: Vec<Vec<u8>>,
 }
 
-impl Lines {
-    fn new(input: Box<dyn Read>, is_interactive: bool) -> Lines {
+impl<R: Read> Lines<R> {
+    fn new(input: R, is_interactive: bool) -> Lines<R> {
         let input = BufReader::with_capacity(READ_BYTES, input);
-        Lines { input, is_interactive, has_started: false, has_content: false, pending_blank: Vec::new() }
+        Lines { input, is_interactive, has_content: false, pending_blank: Vec::new() }
     }
 
     /// Waits for a line, then returns it with the lines that are already buffered. An empty chunk means the end of the
@@ -80,10 +78,6 @@ impl Lines {
     }
 
     fn next_line(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let is_first = !std::mem::replace(&mut self.has_started, true);
-        if is_first {
-            self.decode_utf16()?;
-        }
         let mut line = Vec::new();
         if (&mut self.input).take(LINE_MAX_BYTES).read_until(b'\n', &mut line)? == 0 {
             return Ok(None);
@@ -92,44 +86,11 @@ impl Lines {
         if !has_line_feed && line.len() as u64 >= LINE_MAX_BYTES {
             return Err(io::Error::other(format!("a line of standard input is longer than {LINE_MAX_BYTES} bytes")));
         }
-        if is_first && line.starts_with(UTF8_BOM) {
-            line.drain(..UTF8_BOM.len());
-        }
-        if !has_line_feed && is_first && line.contains(&b'\r') && is_text(&line) {
-            // The input has CRs but no LF, so treat CR as the line ending, as classic Mac OS and its spreadsheets do.
-            line.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
-            self.replace_input(line);
-            return self.next_line();
-        }
-        if has_line_feed || line.ends_with(b"\r") && is_text(&line) {
+        if has_line_feed {
             line.pop_if(|last| *last == b'\r');
         }
-        Ok((has_line_feed || !line.is_empty()).then_some(line))
+        Ok(Some(line))
     }
-
-    /// Converts UTF-16 input to UTF-8. Binary data can resemble UTF-16, so detection requires a UTF-16 line ending, or
-    /// a byte-order mark followed by an ASCII character.
-    fn decode_utf16(&mut self) -> io::Result<()> {
-        let start = self.input.fill_buf()?;
-        let has_bom = matches!(start, [0xff, 0xfe, b' '..=b'~', 0, ..] | [0xfe, 0xff, 0, b' '..=b'~', ..]);
-        let has_line_end = || start.as_chunks::<2>().0.iter().any(|unit| matches!(unit, [b'\n', 0] | [0, b'\n']));
-        let is_plain = |text: String| is_text(text.as_bytes());
-        let reads_as_text = || config_files::decode(start).map_or(start.starts_with(b"\xff\xfe"), is_plain);
-        if !(has_bom || config_files::is_utf16(start) && has_line_end() && reads_as_text()) {
-            return Ok(());
-        }
-        let source = config_files::read_stream("standard input in UTF-16", &mut self.input, LINE_MAX_BYTES);
-        self.replace_input(source.map_err(io::Error::other)?.text.into_bytes());
-        Ok(())
-    }
-
-    fn replace_input(&mut self, bytes: Vec<u8>) {
-        self.input = BufReader::with_capacity(READ_BYTES, Box::new(Cursor::new(bytes)));
-    }
-}
-
-fn is_text(bytes: &[u8]) -> bool {
-    std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(|c: char| c.is_control() && !c.is_whitespace()))
 }
 
 #[cfg(test)]
@@ -137,7 +98,7 @@ mod tests {
     use super::*;
 
     fn chunks_of(bytes: &[u8]) -> Vec<Vec<Vec<u8>>> {
-        let mut input = Lines::new(Box::new(Cursor::new(bytes.to_vec())), false);
+        let mut input = Lines::new(bytes, false);
         std::iter::repeat_with(|| input.next_chunk().unwrap()).take_while(|chunk| !chunk.is_empty()).collect()
     }
 
@@ -162,23 +123,23 @@ mod tests {
     }
 
     #[test]
-    fn encoding_and_line_endings_do_not_change_the_records() {
-        for end in ["\n", "\r\n", "\r"] {
+    fn trailing_blank_lines_are_dropped() {
+        for end in ["\n", "\r\n"] {
             for tail in [String::new(), end.to_owned(), format!("{end}{end}  {end}")] {
-                let text = format!("\u{feff}a{end}{end}ü {tail}");
-                let utf16 = |order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect::<Vec<u8>>();
-                for bytes in
-                    [&text.as_bytes()[3..], text.as_bytes(), &utf16(u16::to_le_bytes), &utf16(u16::to_be_bytes)]
-                {
-                    assert_eq!(chunks_of(bytes).concat(), ["a", "", "ü "].map(str::as_bytes), "{bytes:?}");
-                }
+                assert_eq!(read(&format!("a{end}{end}ü {tail}")).concat(), ["a", "", "ü "], "{tail:?}");
             }
         }
     }
 
     #[test]
+    fn byte_order_marks_and_utf16_are_not_interpreted() {
+        assert_eq!(read("\u{feff}a\n"), [["\u{feff}a"]]);
+        assert_eq!(chunks_of(b"\xff\xfea\0\n\0").concat(), [&b"\xff\xfea\0"[..], b"\0"]);
+    }
+
+    #[test]
     fn binary_lines_and_lone_empty_lines_are_kept() {
-        for line in [&b"\xff\xfe\x01"[..], b"\0\0\0\0\x01\r\x02", b"a\0b\0", b"\x08\r"] {
+        for line in [&b"\xff\xfe\x01"[..], b"\0\0\0\0\x01\r\x02", b"a\0b\0", b"\x08\r", b"a\rb\r"] {
             assert_eq!(chunks_of(line), [[line]]);
         }
         assert_eq!(read("a\rb\n"), [["a\rb"]]);

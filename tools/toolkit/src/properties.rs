@@ -97,11 +97,6 @@ impl Properties {
         if let Some(path) = path {
             let invalid = |reason: String| Failure::Input(format!("{path}: {reason}"));
             let read = config_files::properties::parse(&small_file::read(path)?).map_err(invalid)?;
-            // A NUL byte inside a key indicates a wrongly encoded file. Reject the file, because all its keys would
-            // otherwise be ignored as unknown.
-            if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {
-                return Err(invalid(format!("line {} is not valid UTF-8: save the file as UTF-8", garbled.line)));
-            }
             properties.0.extend(read.into_iter().map(|property| (property.key, property.value)));
         }
         Ok(properties)

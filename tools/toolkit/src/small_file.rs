@@ -19,7 +19,7 @@ pub fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Like [`read`], but decodes the file as text, detecting its Unicode encoding.
+/// Like [`read`], but decodes the file as text.
 pub fn read_text(path: impl AsRef<Path>) -> Result<String, Failure> {
     let path = path.as_ref();
     config_files::decode(&read(path)?).map_err(|reason| Failure::Input(format!("{}: {reason}", path.display())))

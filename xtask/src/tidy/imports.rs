@@ -70,13 +70,13 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "security",
         dir: "protocol/security",
-        may_import: &["http-client"],
+        may_import: &["config-files", "http-client"],
         forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
         name: "archive",
         dir: "storage/backup/archive",
-        may_import: &["bucket", "deletion", "protocol", "state"],
+        may_import: &["config-files", "bucket", "deletion", "protocol", "state"],
         forbidden: &["std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
@@ -143,7 +143,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules {
         name: "benches",
         dir: "benches",
-        may_import: &["protocol", "security", "client", "loadgen"],
+        may_import: &["config-files", "protocol", "security", "client", "loadgen"],
         forbidden: &[],
     },
     CrateRules {
@@ -227,7 +227,32 @@ const CRATE_RULES: &[CrateRules] = &[
 ];
 
 /// The crates into which `broker` and `cli` are split. A part has the rules of its whole, and may also depend on the other parts.
-const PARTS: [(&str, &[&str]); 2] = [("broker", &["broker/config","broker/foundation","broker/partition","broker/access","broker/telemetry","broker/cluster","broker/replication","broker/coordinator-runtime","broker/share","broker/backup","broker/mirror","broker/schema-registry/registry-service","broker/context","broker/record-handlers","broker/handlers","broker/server","broker/metrics","broker/http-api",]), ("cli", &["tools/toolkit","tools/record-io","tools/kafka-tools",])];
+const PARTS: [(&str, &[&str]); 2] = [
+    (
+        "broker",
+        &[
+            "broker/config",
+            "broker/foundation",
+            "broker/partition",
+            "broker/access",
+            "broker/telemetry",
+            "broker/cluster",
+            "broker/replication",
+            "broker/coordinator-runtime",
+            "broker/share",
+            "broker/backup",
+            "broker/mirror",
+            "broker/schema-registry/registry-service",
+            "broker/context",
+            "broker/record-handlers",
+            "broker/handlers",
+            "broker/server",
+            "broker/metrics",
+            "broker/http-api",
+        ],
+    ),
+    ("cli", &["tools/toolkit", "tools/record-io", "tools/kafka-tools"]),
+];
 
 fn parts_of(whole: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let dirs = PARTS.iter().filter(move |(name, _)| *name == whole).flat_map(|(_, dirs)| dirs.iter().copied());
@@ -253,7 +278,9 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
         }
         for dependency in dependencies(&text) {
             let is_workspace_crate = all_rules().any(|(other, _)| other.name == dependency);
-let is_allowed = dependency == "ordered" || rules.may_import.contains(&dependency) || parts_of(whole).any(|(name, _)| name == dependency);
+            let is_allowed = dependency == "ordered"
+                || rules.may_import.contains(&dependency)
+                || parts_of(whole).any(|(name, _)| name == dependency);
             if is_workspace_crate && !is_allowed || rules.forbidden.contains(&dependency) {
                 violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", rules.dir, rules.name));
             }

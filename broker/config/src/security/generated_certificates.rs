@@ -107,8 +107,7 @@ impl GeneratedCertificates {
             file => file.map_err(|error| with_path(error.to_string()))?,
         };
         let bytes = config_files::read_limited(file, MAX_FILE_BYTES).map_err(|error| with_path(error.to_string()))?;
-        let text =
-            String::from_utf8(bytes.unwrap_or_default()).map_err(|_| with_path("is not UTF-8 text".to_owned()))?;
+        let text = config_files::decode(&bytes.unwrap_or_default()).map_err(with_path)?;
         Ok(Some(text).filter(|text| !text.is_empty()))
     }
 

@@ -305,6 +305,8 @@ fn key_files_are_read_as_editors_save_them() {
     let text = format!("\u{feff}# clé\r\n\r\n  {KEY} \r\n{}\r\n", "A".repeat(44));
     assert_eq!(read(text.as_bytes()), Ok(Some(expected)));
     assert_eq!(read(&text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()), Ok(Some(expected)));
+    let unmarked: Vec<u8> = KEY.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert!(read(&unmarked).is_err_and(|error| error.contains("save the file as UTF-8")));
     assert_eq!(read(format!("none\n{KEY}").as_bytes()), Ok(None));
     for invalid in ["", "none", "hunter2", &KEY[4..], &format!("{KEY}\nhunter2"), &"A".repeat(70_000)] {
         assert!(read(invalid.as_bytes()).is_err_and(|error| error.contains("openssl") && !error.contains("hunter2")));

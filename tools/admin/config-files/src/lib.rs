@@ -26,7 +26,7 @@ mod yaml;
 pub use duration::parse_duration_ms;
 pub use size::{PlainUnits, parse_size_bytes};
 pub use sources::{Source, SourceError, read_file, read_limited, read_path, read_stream};
-pub use text_encoding::{decode, is_blank, is_utf16, lines, trim_trailing_blank_lines};
+pub use text_encoding::{decode, is_blank, lines, trim_trailing_blank_lines};
 pub use topic_config_values::canonical;
 pub use topic_plan::{Change, ExistingTopic, PARTITIONS, Plan, REPLICAS, plan, reported_factor};
 pub use topics::{DeclaredTopic, ParsedTopic, SourceLocation, read};

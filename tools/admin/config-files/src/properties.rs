@@ -11,57 +11,37 @@ pub struct Property {
     pub value: String,
     /// The 1-based line on which the property starts.
     pub line: usize,
-    /// Whether the property is valid UTF-8. If not, it was decoded as Windows-1252.
-    pub is_utf8: bool,
 }
 
 /// A logical line: continuation lines are joined, but escapes are not yet processed.
 struct LogicalLine {
     number: usize,
     text: String,
-    is_utf8: bool,
 }
 
-/// Parses a UTF-8 or UTF-16 properties file. Java decodes every such file as Latin-1, which garbles UTF-8. This parser
-/// falls back to Windows-1252, a variant of Latin-1, only for invalid UTF-8.
+/// Parses a properties file. Java reads such files as Latin-1, but they are decoded here like every other text file.
 ///
 /// # Errors
-/// A malformed `\u` escape. The message includes the line number.
+/// The file cannot be decoded, or has a malformed `\u` escape. The message includes the line number.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, String> {
-    logical_lines(&text_encoding::to_utf8(bytes)).into_iter().map(property).collect()
+    logical_lines(&text_encoding::decode(bytes)?).into_iter().map(property).collect()
 }
 
 fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
-/// Splits at LF, CRLF and CR.
-fn natural_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    // The LF of a CRLF does not end another line.
-    let is_end = move |at: usize| bytes[at] == b'\r' || (bytes[at] == b'\n' && (at == 0 || bytes[at - 1] != b'\r'));
-    let ends = (0..bytes.len()).filter(move |at| is_end(*at)).chain([bytes.len()]);
-    let mut start = 0;
-    ends.map(move |end| {
-        let line = &bytes[start..end];
-        start = end + 1 + usize::from(bytes[end..].starts_with(b"\r\n"));
-        line
-    })
-}
-
 /// Drops comments and blank lines, and joins each line that ends in an odd number of backslashes with the next.
-fn logical_lines(bytes: &[u8]) -> Vec<LogicalLine> {
+fn logical_lines(text: &str) -> Vec<LogicalLine> {
     let mut lines = Vec::new();
     let mut continued: Option<LogicalLine> = None;
-    for (index, natural) in natural_lines(bytes).enumerate() {
-        let (natural, is_utf8) = text_encoding::decode_lenient(natural);
+    for (index, natural) in text.replace("\r\n", "\n").split(['\n', '\r']).enumerate() {
         // Strip byte-order marks on every line, because concatenated files have them in the middle.
         let natural = natural.trim_start_matches(|c| is_space(c) || c == '\u{feff}');
         if continued.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;
         }
-        let mut line =
-            continued.take().unwrap_or(LogicalLine { number: index + 1, text: String::new(), is_utf8: true });
-        line.is_utf8 &= is_utf8;
+        let mut line = continued.take().unwrap_or(LogicalLine { number: index + 1, text: String::new() });
         let backslashes = natural.len() - natural.trim_end_matches('\\').len();
         if backslashes % 2 == 1 {
             line.text.push_str(&natural[..natural.len() - 1]);
@@ -76,7 +56,7 @@ fn logical_lines(bytes: &[u8]) -> Vec<LogicalLine> {
 }
 
 /// Splits at the first `=`, `:` or space that is not escaped. `key = value`, `key:value` and `key value` are the same.
-fn property(LogicalLine { number: line, text, is_utf8 }: LogicalLine) -> Result<Property, String> {
+fn property(LogicalLine { number: line, text }: LogicalLine) -> Result<Property, String> {
     let mut escaped = false;
     let end = text.find(|c: char| {
         let ends = !escaped && (is_space(c) || c == '=' || c == ':');
@@ -87,7 +67,7 @@ fn property(LogicalLine { number: line, text, is_utf8 }: LogicalLine) -> Result<
     let rest = rest.trim_start_matches(is_space);
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(is_space);
     let unescaped = |text| unescape(text).ok_or_else(|| format!("line {line}: a \\u escape requires four hex digits"));
-    Ok(Property { key: unescaped(key)?, value: unescaped(rest)?, line, is_utf8 })
+    Ok(Property { key: unescaped(key)?, value: unescaped(rest)?, line })
 }
 
 fn unescape(text: &str) -> Option<String> {
@@ -173,23 +153,18 @@ mod tests {
     #[test]
     fn combined_syntax_is_parsed_as_in_java() {
         let text = "a=1\\\r\n   2\r\n\u{c} b\t:\t x  \r\n!c\\\r\nd=1\rd=2\n  e\\ f = \\u0041\\\n\n g\\:h=i\\=j\\\\\nk\nl=\\\n# m\n\
-                    n\0=o\0p \n=q\nr = = s\nt\\\n  \\\n u=v\nw=\\";
+                    n=o p \n=q\nr = = s\nt\\\n  \\\n u=v\nw=\\";
         let expected = [("a", "12"), ("b", "x  "), ("d", "1"), ("d", "2"), ("e f", "A"), ("g:h", "i=j\\"), ("k", "")];
-        let more = [("l", "# m"), ("n\0", "o\0p "), ("", "q"), ("r", "= s"), ("tu", "v"), ("w", "")];
+        let more = [("l", "# m"), ("n", "o p "), ("", "q"), ("r", "= s"), ("tu", "v"), ("w", "")];
         check(text, &[&expected[..], &more].concat());
     }
 
     #[test]
     fn line_endings_encodings_and_line_numbers_are_handled() {
         check("a=1\r\nb=2\rc=3\n", &[("a", "1"), ("b", "2"), ("c", "3")]);
-        let latin = parse(b"a=caf\xe9").unwrap();
-        assert_eq!(latin[0].value, "café");
+        assert_eq!(parse(b"a=1\n# caf\xe9").unwrap_err(), "line 2 is not valid UTF-8: save the file as UTF-8");
         check("\u{feff}a=ü", &[("a", "ü")]);
         check("a=ü\n\u{feff}b=1\n\u{feff}# c=2\n", &[("a", "ü"), ("b", "1")]);
-        let one_stray = parse(b"dir=/d\xc3\xa4ta\n# caf\xe9\nrack=caf\xe9 \xc3\xa9").unwrap();
-        assert_eq!([&*one_stray[0].value, &*one_stray[1].value], ["/däta", "café é"]);
-        assert_eq!(one_stray.iter().map(|p| (p.line, p.is_utf8)).collect::<Vec<_>>(), [(1, true), (3, false)]);
-        check("a=1\0\n\0b=2\0c", &[("a", "1\0"), ("\0b", "2\0c")]);
         let lines: Vec<_> = parse(b"\n#\na=\\\n1\nb=2").unwrap().iter().map(|p| p.line).collect();
         assert_eq!(lines, [3, 5]);
     }

@@ -171,10 +171,7 @@ impl Provider {
             Provider::File(allowed) => {
                 let bytes = read_file(&allowed.check(path)?, FILE_MAX_BYTES)?;
                 let property = properties::parse(&bytes)?.into_iter().rfind(|property| property.key == key);
-                match property.ok_or_else(|| format!("the file has no key {key}"))? {
-                    property if property.is_utf8 => Ok(property.value),
-                    property => Err(format!("line {} is not UTF-8: save the file as UTF-8", property.line)),
-                }
+                property.map(|property| property.value).ok_or_else(|| format!("the file has no key {key}"))
             }
             Provider::Directory(allowed) => {
                 let directory = allowed.check(path)?;

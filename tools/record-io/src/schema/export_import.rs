@@ -145,8 +145,7 @@ fn read(from: &str) -> Result<Vec<Scope>, Failure> {
     files(Path::new(from))?.into_iter().map(scope).collect()
 }
 
-/// Parses an export file in any Unicode encoding: PowerShell's `>` saves it as UTF-16, and editors add byte-order
-/// marks.
+/// Parses an export file, which PowerShell's `>` may have saved as UTF-16.
 fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
     let text = config_files::decode(bytes).map_err(|cause| Failure::Input(format!("{name}: {cause}")))?;
     serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: not a valid schema export: {error}")))
