@@ -152,7 +152,9 @@ fn idle_tls_connection_bytes(address: SocketAddr, ca_pem: &str) -> i64 {
         _ => None,
     };
     let tls = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
-    let request = encode(&ApiVersionsRequest::default(), 0);
+    // The request fills a whole TLS record, so that a buffer which keeps its largest size is noticed.
+    let large = ApiVersionsRequest { client_software_name: "a".repeat(30_000).into(), ..ApiVersionsRequest::default() };
+    let request = encode(&large, 3);
     let connect = || {
         let name = ServerName::try_from("localhost").unwrap();
         let mut stream = StreamOwned::new(

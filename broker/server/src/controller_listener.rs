@@ -15,8 +15,8 @@ use tokio::time::Instant;
 use super::connection::{AUTHN_TIMEOUT, serve_stream};
 use super::tls_halves::{RecordStream, split};
 use access::authn::Authenticator;
-use context::Broker;
 use config::{BrokerConfig, ControllerAccess};
+use context::Broker;
 use context::ConnectionInfo;
 
 struct ControllerListeners {
@@ -110,7 +110,7 @@ impl RecordStream for ControllerStream {
         Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 
-    fn queue(&mut self, data: &[&[u8]]) -> io::Result<()> {
+    fn queue(&mut self, data: &[io::IoSlice<'_>]) -> io::Result<()> {
         // The response that completes authentication passes through here.
         self.unauthenticated.take_if(|_| !self.info.is_unauthenticated());
         data.iter().for_each(|slice| self.outgoing.extend_from_slice(slice));

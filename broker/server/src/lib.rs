@@ -1,9 +1,9 @@
 //! The network layer: accepts connections, reads request frames and writes responses in order.
 
-pub mod dispatch;
 mod connection;
 mod connection_stats;
 mod controller_listener;
+pub mod dispatch;
 mod frame_reader;
 mod listener;
 mod poll_once;
@@ -16,7 +16,6 @@ mod socket_writer;
 mod spilled_frame;
 mod tls_halves;
 mod tls_handshake;
-mod tls_read_buffer;
 mod tls_stream;
 
 pub use connection_stats::CONNECTION_STATS;

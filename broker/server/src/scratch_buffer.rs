@@ -1,5 +1,5 @@
-//! A per-thread scratch buffer for TLS encryption and decryption. The page faults of a fresh buffer would cost more
-//! than the cryptography.
+//! A per-thread scratch buffer for the bytes that TLS encrypts or decrypts. The page faults of a fresh buffer would cost
+//! more than the cryptography.
 
 use std::cell::Cell;
 

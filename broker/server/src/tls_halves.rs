@@ -1,11 +1,11 @@
-//! The read and write halves of a TLS connection, both driven by one task. Input is decrypted in place. Output is
-//! encrypted piece by piece, so a large response is never in memory twice.
+//! The read and write halves of a TLS connection, both driven by one task. Output is encrypted piece by piece,
+//! so a large response is never in memory twice.
 //!
 //! Connections to the controller listener use these halves too, with or without TLS.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
@@ -13,15 +13,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use storage::file_location;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::timeout;
 
 use super::read_half::ReadHalf;
 use super::scratch_buffer::{return_scratch, take_scratch};
 use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf, read_file_part};
-use super::tls_stream::{PIECE_BYTES, TlsStream};
 use foundation::mutex::lock;
 
+/// The maximum plaintext encrypted at a time. No more is accepted until that piece has been sent.
+const PIECE_BYTES: usize = 64 << 10;
 /// The timeout for sending close_notify, which the peer may never read.
 const CLOSE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -33,7 +34,7 @@ pub(super) trait RecordStream: Send {
     fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>>;
     fn poll_receive(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>>;
     /// Queues at most `PIECE_BYTES` of plaintext, which `poll_send` then sends.
-    fn queue(&mut self, data: &[&[u8]]) -> io::Result<()>;
+    fn queue(&mut self, data: &[IoSlice<'_>]) -> io::Result<()>;
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
     fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
     /// See [`WriteHalf::send_separately`].
@@ -42,40 +43,6 @@ pub(super) trait RecordStream: Send {
     }
     /// See [`WriteHalf::limit_unsent`].
     fn limit_unsent(&self, _bytes: u32) {}
-}
-
-impl RecordStream for TlsStream {
-    fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        TlsStream::poll_readable(self, context)
-    }
-
-    fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
-        TlsStream::poll_has_more(self, context)
-    }
-
-    fn poll_receive(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(self).poll_read(context, buffer)
-    }
-
-    fn queue(&mut self, data: &[&[u8]]) -> io::Result<()> {
-        self.encrypt(data)
-    }
-
-    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(self).poll_flush(context)
-    }
-
-    fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(self).poll_shutdown(context)
-    }
-
-    fn poll_send_separately(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        TlsStream::poll_send_separately(self, context)
-    }
-
-    fn limit_unsent(&self, bytes: u32) {
-        TlsStream::limit_unsent(self, bytes);
-    }
 }
 
 /// The stream that the read and write halves share. One task drives both, so the lock is never contended.
@@ -143,7 +110,7 @@ impl WriteHalf for TlsWriter {
 
 impl TlsWriter {
     async fn encrypt(&self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
-        let mut slices: [&[u8]; MAX_SLICES] = [&[]; MAX_SLICES];
+        let mut slices = [IoSlice::new(&[]); MAX_SLICES];
         let (mut count, mut remaining, mut file_part) = (0, PIECE_BYTES, None);
         for chunk in chunks.iter().take(MAX_SLICES - 1) {
             if remaining > 0 && chunk.len() >= FILE_MIN_BYTES {
@@ -152,7 +119,7 @@ impl TlsWriter {
             if remaining == 0 || file_part.is_some() {
                 break;
             }
-            slices[count] = &chunk[..chunk.len().min(remaining)];
+            slices[count] = IoSlice::new(&chunk[..chunk.len().min(remaining)]);
             remaining -= slices[count].len();
             count += 1;
         }
@@ -161,7 +128,7 @@ impl TlsWriter {
             return Ok(PIECE_BYTES - remaining);
         };
         let scratch = read_file_part(part, take_scratch(), length).await?;
-        slices[count] = &scratch[..length];
+        slices[count] = IoSlice::new(&scratch[..length]);
         lock(&self.stream).queue(&slices[..=count])?;
         return_scratch(scratch);
         Ok(PIECE_BYTES - remaining + length)

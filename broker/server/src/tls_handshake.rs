@@ -3,18 +3,16 @@
 
 use std::io::{self, ErrorKind};
 
-use security::{ClientHelloReader, HandshakeError, ServerTls, TlsAccepted, TlsHandshake, explain_tls};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use security::{ServerTls, explain_tls};
 use tokio::net::TcpStream;
+use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::server::Acceptor;
 use tokio_rustls::rustls::{AlertDescription, Error};
 
 use super::protocol_mismatch::{ProtocolMismatch, sniff_tls};
 use super::tls_stream::TlsStream;
 use access::authn::run_limited;
-
-/// The size of each socket read during a handshake. Most handshake messages fit in one read.
-const READ_BYTES: usize = 2 << 10;
 
 /// Why a handshake did not complete.
 pub(crate) enum HandshakeFailure {
@@ -46,7 +44,7 @@ pub(crate) struct AcceptedTls {
 /// The CPU-heavy signing starts only after the ClientHello, and needs one of the few permits of the crypto pool, which
 /// limits concurrent cryptographic work. A client that sends nothing thus holds no permit, and a connection flood
 /// cannot take the CPU from established clients.
-pub(crate) async fn accept_tls(tls: &ServerTls, mut socket: TcpStream) -> Result<AcceptedTls, HandshakeFailure> {
+pub(crate) async fn accept_tls(tls: &ServerTls, socket: TcpStream) -> Result<AcceptedTls, HandshakeFailure> {
     let mut first = [0];
     if socket.peek(&mut first).await? == 0 {
         return Err(HandshakeFailure::Disconnected(ErrorKind::UnexpectedEof.into()));
@@ -54,57 +52,16 @@ pub(crate) async fn accept_tls(tls: &ServerTls, mut socket: TcpStream) -> Result
     if let Some(mismatch) = sniff_tls(first[0]) {
         return Err(HandshakeFailure::WrongProtocol(mismatch, socket));
     }
-    let handshake = read_client_hello(&mut socket, tls).await.map_err(|error| to_failure(error, None, tls))?;
-    let sni_name = handshake.server_name.clone();
+    let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
+    let started = started.map_err(|error| to_failure(error, None, tls))?;
+    let server_name = started.client_hello().server_name().map(str::to_owned);
+    let config = tls.config_for(&started.client_hello());
     // Run all remaining steps under the limit on concurrent cryptographic work, not only the first: a client can
     // postpone the server's CPU-heavy signing until the client's second message.
-    let completed = run_limited(complete_handshake(socket, handshake)).await.map_err(io::Error::other)?;
-    completed.map_err(|error| to_failure(error, sni_name.as_deref(), tls))
-}
-
-/// Reads the ClientHello.
-async fn read_client_hello(socket: &mut TcpStream, tls: &ServerTls) -> io::Result<TlsHandshake> {
-    let mut hello = ClientHelloReader::default();
-    loop {
-        read_more(socket, &mut hello.incoming).await?;
-        match hello.read(tls) {
-            Ok(Some(handshake)) => return Ok(handshake),
-            Ok(None) => {}
-            Err(error) => return Err(send_alert(socket, error).await),
-        }
-    }
-}
-
-/// Drives the handshake to completion.
-async fn complete_handshake(mut socket: TcpStream, mut handshake: TlsHandshake) -> io::Result<AcceptedTls> {
-    loop {
-        let is_complete = match handshake.advance() {
-            Ok(is_complete) => is_complete,
-            Err(error) => return Err(send_alert(&mut socket, error).await),
-        };
-        socket.write_all(&handshake.outgoing).await?;
-        handshake.outgoing.clear();
-        if is_complete {
-            break;
-        }
-        read_more(&mut socket, &mut handshake.incoming).await?;
-    }
-    let TlsAccepted { session, incoming, server_name, certificate } = handshake.finish().map_err(io::Error::other)?;
-    Ok(AcceptedTls { stream: TlsStream::new(socket, session, incoming), server_name, certificate })
-}
-
-async fn read_more(socket: &mut TcpStream, incoming: &mut Vec<u8>) -> io::Result<()> {
-    incoming.reserve(READ_BYTES);
-    match socket.read_buf(incoming).await? {
-        0 => Err(ErrorKind::UnexpectedEof.into()),
-        _ => Ok(()),
-    }
-}
-
-/// Sends the TLS alert, if the client is still connected, and returns the error.
-async fn send_alert(socket: &mut TcpStream, HandshakeError { reason, alert }: HandshakeError) -> io::Error {
-    let _ = socket.write_all(&alert).await;
-    io::Error::new(ErrorKind::InvalidData, reason)
+    let completed = run_limited(async move { started.into_stream(config).await }).await.map_err(io::Error::other)?;
+    let (socket, session) = completed.map_err(|error| to_failure(error, server_name.as_deref(), tls))?.into_inner();
+    let certificate = session.peer_certificates().and_then(|chain| chain.first()).cloned();
+    Ok(AcceptedTls { stream: TlsStream::new(socket, session), server_name, certificate })
 }
 
 fn to_failure(error: io::Error, sni_name: Option<&str>, tls: &ServerTls) -> HandshakeFailure {

@@ -47,10 +47,7 @@ pub use sasl_step::SaslStep;
 pub use scram::ScramDecoys;
 pub use scram_credential::{ScramCredential, ScramParameters, salted_password};
 pub use secret::Secret;
-pub use tls::{
-    ClientHelloReader, ClientTls, HandshakeError, RECORD_MAX_BYTES, ServerTls, TlsAccepted, TlsHandshake, TlsSession,
-    TlsSettings, explain_tls, record_bytes,
-};
+pub use tls::{ClientTls, ServerTls, TlsSettings, explain_tls};
 
 /// Looks up a setting by its Kafka name, such as `ssl.keystore.location`.
 pub type SettingLookup<'a> = &'a dyn Fn(&str) -> Option<String>;

@@ -78,9 +78,6 @@ impl ServerTls {
                 None => builder.with_no_client_auth(),
             };
             let mut config = builder.with_cert_resolver(keys.clone());
-            // After the handshake, `record_layer.rs` encrypts TLS records instead of rustls, so it needs the session
-            // keys.
-            config.enable_secret_extraction = true;
             if requests_certificate {
                 // Disable resumption: a resumed session skips certificate verification, even if the certificate has
                 // since expired.

@@ -1,8 +1,8 @@
-//! Runs the TLS fuzz targets as ordinary tests, on their seed inputs and on reproducible random mutations of those
-//! inputs.
+//! Runs the fuzz target for certificate chains as an ordinary test, on its seed inputs and on reproducible random
+//! mutations of those inputs.
 
 use fastrand::Rng;
-use test_support::fuzz::{certificate_chain, tls_records};
+use test_support::fuzz::certificate_chain;
 
 const ROUNDS: u64 = 3_000;
 
@@ -19,17 +19,6 @@ fn mutated(seeds: &[Vec<u8>], random: &mut Rng) -> Vec<u8> {
         }
     }
     bytes
-}
-
-#[test]
-fn records_are_accepted_and_rejected_like_rustls() {
-    let seeds = tls_records::seeds();
-    assert!(seeds.iter().filter(|seed| tls_records::check(seed)).count() > seeds.len() / 2);
-    let rejected = (0..ROUNDS).filter(|seed| {
-        let bytes = mutated(&seeds, &mut Rng::with_seed(*seed));
-        std::panic::catch_unwind(|| tls_records::check(&bytes)).unwrap_or_else(|_| panic!("seed {seed}: {bytes:?}"))
-    });
-    assert!((ROUNDS / 4..ROUNDS).contains(&(rejected.count() as u64)));
 }
 
 #[test]

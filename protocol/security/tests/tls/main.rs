@@ -6,7 +6,6 @@ mod corrupt_stores;
 mod fuzz_smoke;
 mod handshake;
 mod key_exchange;
-mod session;
 mod stores;
 
 use std::path::PathBuf;

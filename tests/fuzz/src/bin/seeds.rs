@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use test_support::fuzz::{certificate_chain, registry, sasl, schemas, tls_records};
+use test_support::fuzz::{certificate_chain, registry, sasl, schemas};
 use test_support::golden::corpus;
 
 #[allow(dead_code)]
@@ -26,7 +26,6 @@ fn main() -> io::Result<()> {
     write_all(&root.join("registry"), registry::seeds())?;
     write_all(&root.join("schemas"), schemas::seeds())?;
     write_all(&root.join("certificate_chain"), certificate_chain::seeds())?;
-    write_all(&root.join("tls_records"), tls_records::seeds())?;
     write_all(&root.join("store"), keystores()?)
 }
 

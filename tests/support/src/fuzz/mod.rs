@@ -13,5 +13,3 @@ pub mod sasl;
 pub mod schema_generators;
 #[cfg(feature = "fuzz-schemas")]
 pub mod schemas;
-#[cfg(feature = "fuzz-security")]
-pub mod tls_records;
