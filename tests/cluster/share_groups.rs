@@ -267,9 +267,8 @@ async fn reset_or_deletion_that_was_sent_to_an_earlier_coordinator_is_refused() 
             let request = ShareStateRequest { operation, group_id, topic_id, log_end_offset, ..Default::default() };
             connection.send_version(&request, 0).await.unwrap().error_code
         };
-        let from_earlier_release = send(RESET, 0).await;
         assert_eq!([send(RESET, 1).await, send(DELETE, 1).await], [ErrorCode::NOT_COORDINATOR; 2]);
-        if [from_earlier_release, send(DELETE, 1_000).await] == [ErrorCode::NONE; 2] {
+        if [send(RESET, 1_000).await, send(DELETE, 1_000).await] == [ErrorCode::NONE; 2] {
             break;
         }
     }

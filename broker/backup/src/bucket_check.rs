@@ -201,7 +201,7 @@ impl BucketCheck {
                     )));
                 }
                 Err(error @ BackupError::Interrupted(_)) => return Err(error),
-                // The broker runs an earlier release, or reports its own problem with the bucket.
+                // The broker reports its own problem with the bucket.
                 Ok(_) | Err(_) => {}
             }
         }

@@ -78,11 +78,7 @@ impl Backup {
         if !self.is_writable() && !matches!(request, Request::Status { .. }) {
             return Err(ErrorCode::INVALID_CONFIG);
         }
-        let result = self.execute(&request).await.map_err(|error| match error {
-            // Not every release knows this variant.
-            BackupError::Unreadable(reason) => BackupError::Interrupted(reason),
-            error => error,
-        });
+        let result = self.execute(&request).await;
         serde_json::to_vec(&result).map(Bytes::from).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 

@@ -38,7 +38,7 @@ impl Backup {
             ..Default::default()
         };
         response.problems.extend(key_problem(&brokers, &statuses).into_iter().chain(retention_hold(&self.cluster)));
-        let own_points: Option<Vec<_>> = statuses.iter().map(|status| status.own_point).collect();
+        let own_points: Vec<_> = statuses.iter().map(|status| status.own_point).collect();
         for (broker_id, status) in brokers.into_iter().zip(statuses) {
             let other = |(summary, detail)| BackupProblem { broker_id, summary, detail, ..Default::default() };
             response.problems.extend(status.other_problems.into_iter().map(other));
@@ -56,29 +56,24 @@ impl Backup {
         if !response.restoring_topics.is_empty() {
             response.problems.retain(|problem| problem.summary != backup_summary::STALE_GENERATION);
         }
-        if let Some(own_points) = own_points.filter(|_| point_after_ms > 0) {
+        if point_after_ms > 0 {
             confirm_point(&mut response, &own_points, self.cluster.node_id());
         }
         response
     }
 
     pub(super) fn own_status(&self) -> BrokerStatus {
-        let (archive, current) = (&self.remote.archive, self.remote.problems.current());
-        let (problems, other): (Vec<_>, Vec<_>) =
-            current.into_iter().partition(|(activity, _)| activity.is_known_to_all_releases());
+        let archive = &self.remote.archive;
         let counts = || archive.readable_buckets().map(|bucket| bucket.request_counts());
         BrokerStatus {
             now_ms: wall_ms(),
             uploaded_bytes: counts().map(|counts| counts.uploaded_bytes).sum(),
             downloaded_bytes: counts().map(|counts| counts.downloaded_bytes).sum(),
-            problems,
-            other_problems: other
-                .into_iter()
-                .map(|(activity, detail)| (activity.summary().to_owned(), detail))
-                .collect(),
+            problems: self.remote.problems.current(),
+            other_problems: Vec::new(),
             writing_key: archive.keys().writing_key(),
             keys: archive.keys().ids().collect(),
-            own_point: Some(*lock(&self.own_point)),
+            own_point: *lock(&self.own_point),
         }
     }
 
@@ -94,7 +89,7 @@ impl Backup {
     /// Stands in for a broker whose keys and clock are unknown.
     fn own_status_without_activity(&self) -> BrokerStatus {
         let BrokerStatus { now_ms, writing_key, keys, .. } = self.own_status();
-        BrokerStatus { now_ms, writing_key, keys, own_point: Some((0, false)), ..Default::default() }
+        BrokerStatus { now_ms, writing_key, keys, ..Default::default() }
     }
 }
 

@@ -36,7 +36,6 @@ pub(super) enum Request {
         metadata_index: u64,
         step: Step,
         /// Whether the broker leaves out the partitions that it cannot serve, instead of failing.
-        #[serde(default)]
         may_be_partial: bool,
     },
     /// Returns the broker's status, and requests a restore point that starts after a time.
@@ -82,14 +81,10 @@ pub(super) struct BrokerStatus {
     pub(super) uploaded_bytes: u64,
     pub(super) downloaded_bytes: u64,
     pub(super) problems: Vec<(Activity, String)>,
-    /// The summaries and details of the problems that not every release knows.
-    #[serde(default)]
+    /// The summaries and details of the problems that the previous release sends without an [`Activity`].
     pub(super) other_problems: Vec<(String, String)>,
-    #[serde(default)]
     pub(super) writing_key: Option<KeyId>,
-    #[serde(default)]
     pub(super) keys: Vec<KeyId>,
-    /// See `Backup::own_point`. Earlier releases do not send it.
-    #[serde(default)]
-    pub(super) own_point: Option<(i64, bool)>,
+    /// See `Backup::own_point`.
+    pub(super) own_point: (i64, bool),
 }

@@ -209,7 +209,7 @@ impl Claimant {
             controller_port,
             ..Default::default()
         };
-        // The previous release knows only version 0.
+        // Version 0 names no controller, so the node only returns its challenge, without asking for a confirmation yet.
         let mut response = connection.send_version(&request, 0).await?;
         if let Some(secret) = self.secret.as_ref().filter(|_| !response.challenge.is_zero()) {
             request.proof = HmacAlgorithm::Sha512.sign(secret, &proof_message(response.challenge)).into();

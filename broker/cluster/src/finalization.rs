@@ -21,7 +21,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// wait for members that are down. `reason` is logged if this changes anything.
 ///
 /// # Errors
-/// If a member last ran an older release, or there is no active controller.
+/// If a member's release lacks the version, or there is no active controller.
 pub async fn raise_metadata_version(
     quorum: &Quorum,
     version: MetadataVersion,

@@ -23,7 +23,7 @@ use config::BrokerConfig;
 
 /// The file that keeps a fenced node from starting standalone again, for example under a supervisor.
 const FENCED_FILE: &str = "ottla-fenced";
-/// The end of that file. The previous release lacks it, and wrote the file at any client's request.
+/// The end of that file. Some earlier releases lack it, and wrote the file at any client's request.
 const CHECKED_SUFFIX: &str = "\nThe claim was checked.\n";
 /// The file with which an operator overrules the fence.
 const UNFENCED_FILE: &str = "ottla-unfenced";
@@ -167,11 +167,11 @@ pub fn take_stored_fence(config: &BrokerConfig) -> std::io::Result<StoredFence> 
     let path = config.data_dir().join(FENCED_FILE);
     let Some(content) = file_io::read_file(&OsDisk, &path)? else { return Ok(StoredFence::None) };
     let content = String::from_utf8_lossy(&content);
-    // With a secret, the previous release required a proof too.
+    // With a secret, those releases required a proof too.
     if let Some(reason) = content.strip_suffix(CHECKED_SUFFIX).or(config.peer_secret().map(|_| &*content)) {
         return Ok(StoredFence::Valid(reason.to_owned()));
     }
-    warn!(path = %path.display(), "removing a fence that the previous release did not check, because a client may have caused it");
+    warn!(path = %path.display(), "removing a fence that an earlier release did not check, because a client may have caused it");
     file_io::remove_if_exists(&OsDisk, &path)?;
     Ok(StoredFence::Removed)
 }

@@ -127,12 +127,8 @@ impl Health {
         self.check_ready()?;
         let Some(broker) = self.broker() else { return Err("shutting down".into()) };
         let (image, timeout) = (broker.image(), Duration::from_millis(broker.config().session_timeout_ms));
-        let members = match broker.cluster().quorum().describe().await {
-            Some(quorum) => [quorum.voters, quorum.observers].concat(),
-            // A controller of the release with only version 1 cannot describe the quorum, but all its members are brokers.
-            None if image.metadata_version() == MetadataVersion::V1 => Vec::new(),
-            None => return Err("there is no active controller".into()),
-        };
+        let quorum = broker.cluster().quorum().describe().await.ok_or("there is no active controller")?;
+        let members = [quorum.voters, quorum.observers].concat();
         let unresponsive = members.iter().filter(|member| member.idle_time.is_none_or(|idle| idle > timeout));
         let inactive = image.brokers().map(|broker| broker.broker_id).filter(|id| !image.is_active(*id));
         if let Some(node_id) = unresponsive.map(|member| member.node_id).chain(inactive).next() {

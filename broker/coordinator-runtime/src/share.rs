@@ -36,11 +36,10 @@ const WRITE: i8 = 1;
 const RESET: i8 = 2;
 const DESCRIBE: i8 = 3;
 const DELETE: i8 = 4;
-/// The log end offset that turns a `LOAD` into `ShareOperation::Start`. A coordinator of an earlier release takes it for
-/// a load in the first leader epoch, which has the same effect.
+/// The log end offset that turns a `LOAD` into `ShareOperation::Start`.
 const NO_LOG_END: i64 = i64::MAX;
 /// These operations discard progress, so one must not arrive long after its retry at another coordinator. Their
-/// `log_end_offset` is the first leader epoch of the coordinator that must refuse them. Earlier releases send 0, and ignore it.
+/// `log_end_offset` is the first leader epoch of the coordinator that must refuse them.
 const EXPIRING_OPERATIONS: [i8; 2] = [RESET, DELETE];
 
 struct ShareRecordCodec;
@@ -167,9 +166,9 @@ impl ShareCoordinators {
 
     /// Submits another broker's request to the local coordinator. The returned future yields the response.
     pub async fn serve(&self, request: ShareStateRequest) -> impl Future<Output = ShareStateResponse> + use<> {
-        let expiry_epoch = if EXPIRING_OPERATIONS.contains(&request.operation) { request.log_end_offset } else { 0 };
+        let expiry_epoch = EXPIRING_OPERATIONS.contains(&request.operation).then_some(request.log_end_offset);
         let submitted = match from_request(request) {
-            Some((key, _)) if expiry_epoch > 0 && expiry_epoch <= self.coordinator_epoch(&key) => {
+            Some((key, _)) if expiry_epoch.is_some_and(|epoch| epoch <= self.coordinator_epoch(&key)) => {
                 Err(ErrorCode::NOT_COORDINATOR)
             }
             Some((key, operation)) => self.submit(key, operation).await,

@@ -23,7 +23,7 @@ const UNKNOWN: i64 = -1;
 
 /// Describes the quorum. Only its leader knows the members' progress, so other nodes forward the request.
 pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    // Skip authorization for a request that another broker forwarded, because that broker has authorized the client.
+    // A broker of the previous release forwards the request to the leader, once it has authorized the client.
     if !context.is_from_broker()
         && let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Describe)
     {
@@ -32,18 +32,10 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     if !is_metadata_partition(&request.topics) {
         return error_response(request.topics, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
-    let quorum = context.broker.cluster().quorum();
-    let status = quorum.status();
-    // If the quorum leader is another broker, forward over the Kafka protocol, which every Ottla release understands.
-    // The controller listener never does, because a controller-only node has no credentials for the brokers' listeners.
-    let may_forward = !context.connection.is_controller_listener;
-    let is_other_broker = |id: &i32| may_forward && *id != status.node_id && context.broker.image().is_active(*id);
-    let response = match status.leader_id.filter(is_other_broker) {
-        Some(_) if context.is_from_broker() => None,
-        Some(leader) => forward_to_leader(&context, leader, &request).await,
-        None => quorum.describe().await.map(|description| to_response(&description)),
-    };
-    response.unwrap_or_else(|| error_response(request.topics, ErrorCode::NOT_LEADER_OR_FOLLOWER))
+    match context.broker.cluster().quorum().describe().await {
+        Some(description) => to_response(&description),
+        None => error_response(request.topics, ErrorCode::NOT_LEADER_OR_FOLLOWER),
+    }
 }
 
 fn to_response(description: &QuorumDescription) -> DescribeQuorumResponse {
@@ -57,16 +49,6 @@ fn to_response(description: &QuorumDescription) -> DescribeQuorumResponse {
         topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }],
         ..Default::default()
     }
-}
-
-async fn forward_to_leader(
-    context: &Context,
-    leader: i32,
-    request: &DescribeQuorumRequest,
-) -> Option<DescribeQuorumResponse> {
-    let cluster = context.broker.cluster();
-    let connection = cluster.peers().shared(&cluster.image(), leader, LatencyClass::Immediate).await.ok()?;
-    connection.send(request).await.ok()
 }
 
 fn is_metadata_partition(topics: &[RequestedTopicData]) -> bool {

@@ -28,11 +28,5 @@ pub(crate) async fn handle(context: Context, request: UnregisterControllerReques
 
 async fn unregister(context: &Context, controller_id: i32) -> Result<(), ApiError> {
     context.check_cluster(Operation::Alter)?;
-    // An active controller of an earlier release could not parse the request.
-    if context.broker.image().metadata_version() < KAFKA_4_4_VERSION {
-        let message = "Controllers can be unregistered only after the upgrade is finalized. Run `kafka-features upgrade \
-                       --release-version 4.4` first.";
-        return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
-    }
     context.broker.cluster().change_quorum(QuorumChange::UnregisterController(controller_id)).await
 }

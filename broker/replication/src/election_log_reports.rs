@@ -182,7 +182,7 @@ impl LogReporter {
         let (log, is_damaged) = match (problems.offline.get(&key).copied(), cluster.partitions().get_open(key.0, key.1))
         {
             (Some(RepairStage::Unreadable { end_offset, last_epoch, .. }), _) => {
-                // An earlier release would not store the field, so the report would never count as sent.
+                // Earlier metadata versions lack the field, so the report would never count as sent.
                 let unreadable_epoch = last_epoch.filter(|_| cluster.image().metadata_version() >= MetadataVersion::V4);
                 (LogSummary { end: end_offset, unreadable_epoch, ..LogSummary::default() }, true)
             }

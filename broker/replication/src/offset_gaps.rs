@@ -3,7 +3,7 @@
 //! The leader checks both fields of the first batch that it sends. So a follower stops before any other batch that it cannot
 //! confirm, and the next fetch starts there.
 //!
-//! A leader of an earlier release checks nothing, and may have left its damage on replicas that look consistent by now. So
+//! A leader of an earlier release checked nothing, and may have left its damage on replicas that look consistent by now. So
 //! the first gap of a log that is not known to be compacted is compared with the other in-sync replicas, both before a
 //! follower copies it and when the scrubber finds it. Compaction never moves a batch: if another replica has the batch
 //! after the gap at a lower offset, the gap is damage.

@@ -47,7 +47,7 @@ fn partition_state(image: &Image, key: PartitionKey) -> Option<&PartitionState> 
     image.topic_by_id(key.0)?.partition(key.1)
 }
 
-/// Raises the metadata version to 2 if a replica needs repair, because data safety outranks a rollback.
+/// Raises the metadata version to 2 if a replica needs repair, because version 1 has no command to report that.
 async fn enable_loss_reports(cluster: &Arc<Cluster>) {
     let (image, partitions) = (cluster.image(), cluster.partitions());
     if image.metadata_version() >= MetadataVersion::V2 {
@@ -56,7 +56,7 @@ async fn enable_loss_reports(cluster: &Arc<Cluster>) {
     let offline = partitions.offline_replicas().into_keys();
     let mut damaged = offline.chain(partitions.corrupt_replicas());
     if damaged.any(|key| partition_state(&image, key).is_some_and(|state| state.replicas.len() > 1)) {
-        // This fails while a member runs an older release, and is retried for as long as the replica needs repair.
+        // A failure is retried for as long as the replica needs repair.
         if raise_metadata_version(cluster.quorum(), MetadataVersion::V2, "a replica is lost or damaged").await.is_ok() {
             cluster.apply_latest_image().await;
         }
@@ -122,20 +122,20 @@ async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, E
 
 /// Reports newly found data loss to the controller, and repairs the replicas whose loss the controller has recorded.
 async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
-    let (image, node_id) = (cluster.image(), cluster.node_id());
+    let image = cluster.image();
     let (mut unreported, mut reported) = (Vec::new(), Vec::new());
     for (key, stage) in cluster.partitions().offline_replicas() {
-        let Some(state) = partition_state(&image, key).filter(|state| state.replicas.len() > 1) else { continue };
-        let is_excluded = state.leader != NO_LEADER && !state.isr.contains(&node_id) && !state.elr.contains(&node_id);
+        if partition_state(&image, key).is_none_or(|state| state.replicas.len() <= 1) {
+            continue;
+        }
         match stage {
             RepairStage::DirOffline => {}
             // After a failed flush, neither a rename nor a truncation is durable.
             _ if cluster.partitions().is_dir_offline(key) => {}
             RepairStage::Unreported if image.metadata_version() >= MetadataVersion::V2 => unreported.push(key),
-            // Metadata version 1 has no command to report a loss, so wait until the controller has removed the replica
-            // from the ISR and the ELR for another reason.
-            RepairStage::Unreported if !is_excluded => {}
-            RepairStage::Unreported | RepairStage::Unreadable { .. } => reported.push(key),
+            // `enable_loss_reports` has yet to raise the version.
+            RepairStage::Unreported => {}
+            RepairStage::Unreadable { .. } => reported.push(key),
         }
     }
     if !unreported.is_empty() {

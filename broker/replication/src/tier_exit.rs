@@ -115,7 +115,7 @@ async fn collect_starts(
     leaving: &[Leaving<'_>],
 ) -> HashMap<(PartitionKey, i32), i64> {
     let (mut by_broker, mut starts) = (BTreeMap::<i32, Vec<PartitionKey>>::new(), HashMap::new());
-    // An earlier release knows neither the request nor the commands.
+    // Earlier metadata versions lack the commands.
     for Leaving { partition, state, .. } in leaving.iter().filter(|_| image.metadata_version() >= MetadataVersion::V4) {
         starts.extend(partition.settled_local_start().map(|start| ((partition.key(), cluster.node_id()), start)));
         for id in state.replicas.iter().filter(|id| **id != cluster.node_id() && image.is_active(**id)) {

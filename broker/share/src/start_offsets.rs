@@ -124,14 +124,9 @@ async fn start(
 async fn create(registry: &SharePartitions, group_id: &str, starts: Vec<(PartitionKey, i64)>) -> Result<(), ErrorCode> {
     let operations = starts.into_iter().map(|(key, start_offset)| (key, ShareOperation::Start { start_offset }));
     let results = registry.coordinators.execute_all(group_id, operations.collect()).await;
-    // A coordinator of an earlier release fences an operation that has no start offset to set.
-    let is_harmless = |code: &ErrorCode| {
-        matches!(
-            *code,
-            ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::FENCED_STATE_EPOCH | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-        )
-    };
-    results.into_iter().filter_map(Result::err).find(|code| !is_harmless(code)).map_or(Ok(()), Err)
+    // The topic may have been deleted meanwhile.
+    let mut errors = results.into_iter().filter_map(Result::err);
+    errors.find(|code| *code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).map_or(Ok(()), Err)
 }
 
 async fn confirm(registry: &SharePartitions, group_id: &str, topics: Vec<UnstartedTopic>) -> Result<(), ErrorCode> {

@@ -1,7 +1,7 @@
 //! Finds where a group starts in a partition that has no saved state.
 //!
-//! The group's coordinator saves start offsets before it assigns partitions. It may have failed to, and a coordinator of
-//! an earlier release never does. The leader then asks it, because only a group that lists the topic can delete the state.
+//! The group's coordinator saves start offsets before it assigns partitions. It may have failed to, and a group of an
+//! earlier release has none. The leader then asks it, because only a group that lists the topic can delete the state.
 
 use protocol::ErrorCode;
 use protocol::api::Request;
@@ -41,7 +41,6 @@ async fn find_here(registry: &SharePartitions, key: &SharePartitionKey) -> Resul
     is_assigned.then(|| group.knows(key.topic_id).then_some(0)).ok_or(NOT_ASSIGNED)
 }
 
-/// Uses only requests that every release with share groups answers.
 async fn find_at(
     registry: &SharePartitions,
     broker_id: i32,

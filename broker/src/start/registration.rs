@@ -65,8 +65,7 @@ pub(super) async fn register(
         let lost_power = is_cluster_member && dir_set.opened().any(|(_, log_dir)| log_dir.lost_page_cache());
         let has_partial_loss = lost_power || !stale_dirs.is_empty();
         if has_partial_loss || is_stale || has_new_disk {
-            // Only version 2 elects by comparing logs, and data safety outranks a rollback. While a member runs an
-            // older release, this fails and the rules of version 1 apply.
+            // Only version 2 elects by comparing logs. If the controller cannot raise it, the rules of version 1 apply.
             let _ = raise_metadata_version(quorum, MetadataVersion::V2, "this broker may have lost records").await;
         }
         let reports_by_partition = quorum.image().metadata_version() >= MetadataVersion::V2;

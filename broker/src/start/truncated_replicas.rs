@@ -26,7 +26,7 @@ pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {
         }
         lacks_producers || dir.is_some_and(|dir| dir.log_dir.was_truncated(&local.partition))
     });
-    // While a member runs a release without this version, that release's election rules apply.
+    // If the controller cannot raise the version, the election rules of version 1 apply.
     if !truncated.is_empty()
         && raise_metadata_version(quorum, MetadataVersion::V2, "this broker may have lost records").await.is_ok()
     {

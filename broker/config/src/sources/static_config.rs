@@ -39,7 +39,7 @@ pub struct ConfigSource {
     pub initial_quorum: Option<InitialQuorum>,
     /// Whether `zookeeper.connect` is set.
     pub(crate) has_zookeeper: bool,
-    /// Whether this start has removed a fence that the previous release left in the data directory.
+    /// Whether this start has removed a fence that an earlier release left in the data directory.
     pub had_unchecked_fence: bool,
     /// The accounts defined in the configuration.
     pub accounts: Accounts,

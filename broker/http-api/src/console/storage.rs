@@ -46,7 +46,7 @@ pub(super) fn tiered_bytes(image: &Image, topic: &Topic, partition: i32) -> Opti
     backup.is_tiered.then(|| backup.size_bytes())
 }
 
-/// Returns `None` if the broker is fenced, does not respond, or runs an earlier release.
+/// Returns `None` if the broker is fenced or does not respond.
 async fn repair_status(session: &ConsoleSession, broker_id: i32) -> Option<RepairStatus> {
     session.image().broker(broker_id).filter(|broker| !broker.fenced)?;
     let resource = DescribeConfigsResource {

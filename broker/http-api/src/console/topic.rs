@@ -142,13 +142,6 @@ async fn delete_on_leader(
             "keep the connection open until the response arrives, or pass partition and before",
         ));
     }
-    // During an upgrade, the leader may still ignore the ID in the request.
-    if session.image().topic_by_id(topic.id).is_none() {
-        return Err(ApiError::from_code(
-            ErrorCode::UNKNOWN_TOPIC_ID,
-            Some(format!("topic {} was deleted", topic.name)),
-        ));
-    }
     if offsets.is_empty() {
         return Ok(Vec::new());
     }

@@ -55,11 +55,6 @@ impl Activity {
     pub fn is_warning(self) -> bool {
         backup_summary::WARNINGS.contains(&self.summary())
     }
-
-    /// Whether brokers of every release can decode the name.
-    pub fn is_known_to_all_releases(self) -> bool {
-        self <= Activity::PrefixCheck
-    }
 }
 
 struct Problem {

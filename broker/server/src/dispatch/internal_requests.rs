@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 use protocol::ErrorCode;
 use protocol::api::{Message, Request};
 use protocol::frame::{encode_request, skip_response_header};
-use protocol::messages::{DeleteGroupsRequest, EnvelopeRequest, EnvelopeResponse};
+use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 use protocol::wire::Decoder;
 use state::acl::{Operation, Resource};
 
@@ -23,9 +23,6 @@ use foundation::principal::Principal;
 const CLIENT_ID: &str = "ottla-console";
 /// The size of the length prefix of every request and response frame.
 const LENGTH_BYTES: usize = size_of::<i32>();
-/// API keys with the newest version that earlier releases serve. During a rolling upgrade, the console may forward a
-/// request to a broker that runs one.
-const EARLIER_RELEASE_VERSIONS: [(i16, i16); 1] = [(DeleteGroupsRequest::KEY, 2)];
 
 /// Creates a pseudo-connection for a principal that was authenticated elsewhere.
 pub fn internal_connection(broker: &Broker, principal: Principal, peer: SocketAddr) -> Arc<ConnectionInfo> {
@@ -34,7 +31,8 @@ pub fn internal_connection(broker: &Broker, principal: Principal, peer: SocketAd
     Arc::new(connection)
 }
 
-/// Encodes a request for [`handle_internal_request`], in the newest version that every broker supports.
+/// Encodes a request for [`handle_internal_request`], in the newest version that this broker serves.
+/// The console may forward it to a broker of the previous release, which must serve that version too.
 pub fn encode_internal_request<R: Request>(request: &R) -> Bytes {
     let mut bytes = Bytes::from(encode_request(request, max_version::<R>(), 0, Some(CLIENT_ID)).concat());
     bytes.advance(LENGTH_BYTES);
@@ -49,9 +47,6 @@ pub fn decode_internal_response<R: Request>(response: Bytes) -> Option<R::Respon
 }
 
 fn max_version<R: Request>() -> i16 {
-    if let Some((_, version)) = EARLIER_RELEASE_VERSIONS.iter().find(|(key, _)| *key == R::KEY) {
-        return *version;
-    }
     let route = ROUTES.iter().find(|route| route.key == R::KEY);
     route.map_or(*R::VERSIONS.end(), |route| *route.versions.end())
 }

@@ -92,7 +92,7 @@ pub(super) async fn describe_share_group(
     coordinator: i32,
     id: &str,
 ) -> Result<Group, ApiError> {
-    // A broker of the previous release does not know the request.
+    // Such a group cannot exist before the upgrade is finalized.
     if session.image().metadata_version() < SHARE_GROUPS_VERSION {
         return Err(group_error(id, ErrorCode::GROUP_ID_NOT_FOUND));
     }
@@ -127,7 +127,7 @@ pub(super) async fn describe_share_group(
 /// Lists the partitions that each member's active tasks read.
 async fn describe_streams_group(session: &ConsoleSession, coordinator: i32, id: &str) -> Result<Group, ApiError> {
     let image = session.image();
-    // A broker of the previous release does not know the request.
+    // Such a group cannot exist before the upgrade is finalized.
     if image.metadata_version() < STREAMS_GROUPS_VERSION {
         return Err(group_error(id, ErrorCode::GROUP_ID_NOT_FOUND));
     }
