@@ -5,6 +5,7 @@
 //! the pause. If anything interferes, the attempt is abandoned, unless it may be partial: the point then names the
 //! partitions that it lacks, and a restore refuses it by default.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -20,8 +21,8 @@ use super::peers::active_brokers;
 use super::point_writer::{Collected, LastPoint};
 use super::service::Backup;
 use super::step::{Request, Response, Stage, Step};
-use foundation::clock::wall_ms;
 use cluster::new_id;
+use foundation::clock::wall_ms;
 use foundation::mutex::lock;
 use partition::remote::Activity;
 
@@ -111,7 +112,7 @@ impl Attempt<'_> {
         let noted = responses
             .into_iter()
             .flat_map(|response| if let Response::Noted(noted) = response { noted } else { Vec::new() });
-        let noted: BTreeSet<(PartitionId, i32)> = noted.collect();
+        let noted: BTreeSet<(PartitionId, i32)> = noted.collect_set();
         let uploaded = try_join_all(self.brokers.iter().map(|id| self.upload(*id))).await?;
         let join = |mut rows: Vec<PartitionPoint>, more| {
             rows.extend(more);
@@ -132,7 +133,7 @@ impl Attempt<'_> {
         }
         let mut collected = Collected { image, rows: Vec::new(), unavailable: Default::default() };
         let unreadable =
-            rows.extract_if(.., |row| row.coverage == Coverage::Incomplete).map(|row| row.partition).collect();
+            rows.extract_if(.., |row| row.coverage == Coverage::Incomplete).map(|row| row.partition).collect_set();
         self.find_unavailable(&mut collected, &noted, &unreadable)?;
         // Topics that were created meanwhile stay in the table, because the next point may reuse their tails.
         rows.retain(|row| {

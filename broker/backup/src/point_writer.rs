@@ -1,5 +1,6 @@
 //! Writes the objects of a restore point whose records are in the bucket.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{Coverage, Document, Origin, PartitionPoint, PointKey, RestorePoint, shared_key};
@@ -74,9 +75,9 @@ impl Collected {
 
 /// The generations that unfinished restores are reading.
 fn restore_sources(image: &Image) -> BTreeSet<String> {
-    let unfinished: BTreeSet<_> = image.restoring_topics().map(|topic| topic.id).collect();
+    let unfinished = image.restoring_topics().map(|topic| topic.id).collect_set();
     let restores = image.topic_restores().filter(|(id, _)| unfinished.contains(id));
-    restores.filter_map(|(_, restore)| Some(PointKey::parse(&restore.point_key)?.generation)).collect()
+    restores.filter_map(|(_, restore)| Some(PointKey::parse(&restore.point_key)?.generation)).collect_set()
 }
 
 impl Backup {
@@ -95,7 +96,7 @@ impl Backup {
         let has_unavailable = !collected.unavailable.is_empty();
         self.add_unavailable(&key.generation, &mut collected).await?;
         let (lacks, Collected { image, mut rows, .. }) = (collected.describe_lacking(), collected);
-        rows.sort_unstable_by_key(|row| row.partition);
+        rows.order_by_key(|row| row.partition);
         let size_bytes = rows.iter().map(|row| row.size_bytes).sum();
         let is_included = |record: &Record| match record {
             Record::TopicRestore { topic_id, .. } => {

@@ -4,6 +4,7 @@
 //! broker's other partitions, so the number of requests follows the bytes and not the partitions. Only restore points
 //! refer to tails, and a new leader uploads them again.
 
+use ordered::OrderBy;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +21,11 @@ use super::error::BackupError;
 use super::log_reader::{read_block, read_failure, size_bytes};
 use super::slices::{UploadGoal, Uploader, committed, invalidations, reconcile};
 use super::upload_loop::CONCURRENT_PARTITIONS;
-use foundation::clock::stamp_ms;
 use cluster::new_id;
+use foundation::clock::stamp_ms;
 use foundation::memory::blocking;
-use partition::{CompactionPause, Partition, PartitionKey};
 use partition::remote::BLOCK_BYTES;
+use partition::{CompactionPause, Partition, PartitionKey};
 
 /// An older tail is uploaded again, because its objects also keep the deleted records of other partitions in the bucket.
 const TAIL_AGE_MAX: Duration = Duration::from_secs(6 * 60 * 60);
@@ -111,7 +112,7 @@ impl Tails {
             *self = Tails { generation, invalidations, partitions: HashMap::new() };
         }
         // A restore reads the partitions in this order.
-        ends.sort_by_key(|end| end.partition.id());
+        ends.order_by_key(|end| end.partition.id());
         let age_max =
             TAIL_AGE_MAX.min(Duration::from_millis(uploader.cluster.config().backup.retention_ms.unsigned_abs()));
         let min_bytes = slice_min_bytes(uploader, &ends);

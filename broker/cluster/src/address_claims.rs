@@ -5,6 +5,7 @@
 //! separate cluster. So does a joined node that is started without its directory and without `--join`. The other brokers
 //! therefore keep checking the addresses of brokers that are down. `stray_standalone.rs` is the other side.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,7 +119,10 @@ impl Cluster {
                 || first_alive == Some(self.node_id()) && !image.is_alive(id)
         };
         let others = image.brokers().filter(|broker| broker.broker_id != self.node_id());
-        others.filter(|broker| is_suspect(broker.broker_id)).map(|broker| (broker.broker_id, broker.epoch)).collect()
+        others
+            .filter(|broker| is_suspect(broker.broker_id))
+            .map(|broker| (broker.broker_id, broker.epoch))
+            .collect_set()
     }
 }
 

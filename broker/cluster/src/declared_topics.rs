@@ -3,6 +3,7 @@
 //! An error in the file is logged but does not fail readiness, because that would take all other topics out of service
 //! too.
 
+use ordered::CollectOrdered;
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::sync::Arc;
@@ -105,7 +106,7 @@ fn existing_topic(cluster: &Arc<Cluster>, declared: &DeclaredTopic) -> Option<Ex
     Some(ExistingTopic {
         partitions: topic.partition_count(),
         replicas,
-        config: config.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+        config: config.into_iter().map(|(name, value)| (name, Some(value))).collect_map(),
     })
 }
 
@@ -114,7 +115,7 @@ async fn apply_changes(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -
         |new_value: &Option<String>| new_value.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
     let settings = changes.iter().filter(|change| change.is_setting());
     let operations: std::collections::BTreeMap<_, _> =
-        settings.map(|change| (change.name.clone(), operation(&change.to))).collect();
+        settings.map(|change| (change.name.clone(), operation(&change.to))).collect_map();
     let alteration = (!operations.is_empty()).then(|| ConfigAlteration {
         resource: ConfigResource::Topic(name.to_owned()),
         change: ConfigChange::Update(operations),

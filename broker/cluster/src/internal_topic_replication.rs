@@ -171,8 +171,7 @@ fn can_raise_min_isr(image: &Image, topic: &Topic, replicas: usize, min_isr: usi
 }
 
 fn set_min_isr(resource: ConfigResource, min_isr: usize) -> Command {
-    let change =
-        ConfigChange::Update(BTreeMap::from([(MIN_ISR.to_owned(), ConfigOperation::Set(min_isr.to_string()))]));
+    let change = ConfigChange::Update(ordered::map([(MIN_ISR.to_owned(), ConfigOperation::Set(min_isr.to_string()))]));
     Command::AlterConfigs(vec![ConfigAlteration { resource, change }])
 }
 

@@ -4,6 +4,7 @@
 //! The active broker with the lowest ID does this. Each step depends only on the current metadata, so another broker
 //! continues where it stopped. The moves are throttled like any other reassignment.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -89,7 +90,7 @@ impl Cluster {
             return Ok(Step::Idle);
         }
         let draining: BTreeSet<i32> =
-            image.node_states().map(|(id, _)| id).filter(|id| image.is_draining(*id)).collect();
+            image.node_states().map(|(id, _)| id).filter(|id| image.is_draining(*id)).collect_set();
         if !draining.is_empty() {
             return self
                 .drain(image, &draining)
@@ -137,7 +138,7 @@ impl Cluster {
             .filter(|topic| image.follows_default_factor(topic.id) && topic.partitions.iter().any(can_gain))
             .map(|topic| &*topic.name)
             .filter(|name| !is_internal(name) && *name != SCHEMAS_TOPIC)
-            .collect();
+            .collect_set();
         (!topics.is_empty() && image.metadata_version() >= MetadataVersion::V3).then_some((topics, factor))
     }
 

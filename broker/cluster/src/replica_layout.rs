@@ -1,5 +1,6 @@
 //! Describes the metadata image to the replica planner.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ pub fn replica_layout(image: &Image) -> Layout {
             size_bytes: 0,
         })
     });
-    Layout { brokers: brokers.collect(), partitions: partitions.collect() }
+    Layout { brokers: brokers.collect_map(), partitions: partitions.collect() }
 }
 
 impl Cluster {
@@ -43,7 +44,7 @@ impl Cluster {
             .iter()
             .enumerate()
             .map(|(at, partition)| ((Arc::clone(&partition.topic), partition.index), at))
-            .collect();
+            .collect_map();
         for id in image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)) {
             for dir in self.describe_log_dirs(image, id).await.unwrap_or_default().results {
                 if let Ok(usable_bytes) = u64::try_from(dir.usable_bytes) {

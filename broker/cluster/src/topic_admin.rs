@@ -1,5 +1,6 @@
 //! Creates topics, adds partitions and alters configs, for request handlers and for the broker itself.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -61,7 +62,8 @@ impl Cluster {
         for topic in topics.iter().filter(|topic| self.image().topic(&topic.name).is_none()) {
             let InitialTopic { name, partitions, replication_factor, cleanup_policy } = topic;
             let layout = layout(*partitions, *replication_factor);
-            let configs = cleanup_policy.iter().map(|policy| ("cleanup.policy".to_string(), policy.clone())).collect();
+            let configs =
+                cleanup_policy.iter().map(|policy| ("cleanup.policy".to_string(), policy.clone())).collect_map();
             if let Err(error) = self.create_topic(name, &layout, configs).await {
                 warn!(
                     topic = name, partitions, replication_factor, %error,
@@ -327,7 +329,7 @@ fn internal_topic_spec(
         ),
         _ => return None,
     };
-    Some((layout, configs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()))
+    Some((layout, configs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect_map()))
 }
 
 /// The starting point for replica placement. It advances with every topic, which spreads the leaders.

@@ -4,6 +4,7 @@
 //! and the built-in default. The result contains only known keys with valid values; everything else becomes a warning
 //! or a startup error.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -67,7 +68,7 @@ impl ConfigInput {
         if !loader.problems.is_empty() {
             return Err(ConfigError { problems: loader.problems });
         }
-        Ok(raw_settings.into_iter().map(|(key, setting)| (key, setting.value)).collect())
+        Ok(raw_settings.into_iter().map(|(key, setting)| (key, setting.value)).collect_map())
     }
 }
 

@@ -166,7 +166,7 @@ pub(crate) fn check_memory_limit(cgroup_bytes: u64, configured: Option<u64>) -> 
 
 /// Returns the default values of the config keys whose defaults scale with the memory limit.
 pub(crate) fn defaults(memory_bytes: u64) -> BTreeMap<&'static str, String> {
-    BTreeMap::from([
+    ordered::map([
         ("fetch.max.bytes", (memory_bytes / 4).min(MAX_FETCH_BYTES).to_string()),
         ("log.cleaner.dedupe.buffer.size", (memory_bytes / 16).min(MAX_DEDUPE_BYTES).to_string()),
         ("max.connections", (memory_bytes / CONNECTION_BYTES).min(i32::MAX as u64).to_string()),

@@ -1,5 +1,6 @@
 //! Per-partition error codes for the partitions of a transaction.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use coordinators::transaction::Partitions;
@@ -15,5 +16,5 @@ pub fn each_partition(partitions: &Partitions) -> impl Iterator<Item = (&str, i3
 
 /// The same code for each partition.
 pub fn same_code_for_all(partitions: &Partitions, code: ErrorCode) -> PartitionCodes {
-    each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect()
+    each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code)).collect_map()
 }

@@ -1,5 +1,6 @@
 //! Inter-broker transaction requests: WriteTxnMarkers and AddPartitionsToTxn.
 
+use ordered::CollectOrdered;
 use std::sync::Arc;
 
 use coordinators::transaction::{AddPartitionsRequest, Partitions};
@@ -86,5 +87,5 @@ pub(super) async fn add_or_verify(
         let results = topic.results_by_partition.into_iter();
         results.map(move |result| ((topic.name.clone(), result.partition_index), result.partition_error_code))
     };
-    topics.flat_map(topic_codes).collect()
+    topics.flat_map(topic_codes).collect_map()
 }

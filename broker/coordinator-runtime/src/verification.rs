@@ -4,6 +4,7 @@
 //! the guard. A transaction marker written in between invalidates the guard. Older clients send AddPartitionsToTxn
 //! beforehand, so the coordinator only verifies the partition; newer clients add it implicitly by writing.
 
+use ordered::CollectOrdered;
 use std::sync::Arc;
 
 use coordinators::transaction::{
@@ -131,7 +132,7 @@ impl TransactionCoordinators {
                 let topic_codes = |(topic, codes): (String, Vec<(i32, ErrorCode)>)| {
                     codes.into_iter().map(move |(index, code)| ((topic.clone(), index), code))
                 };
-                topics.into_iter().flat_map(topic_codes).collect()
+                topics.into_iter().flat_map(topic_codes).collect_map()
             }
             Ok(_) => for_all_partitions(ErrorCode::UNKNOWN_SERVER_ERROR),
             Err(code) => for_all_partitions(code),

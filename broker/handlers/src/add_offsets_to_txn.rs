@@ -2,8 +2,6 @@
 //!
 //! v2 adds PRODUCER_FENCED (KIP-588) and v4 adds TRANSACTION_ABORTABLE (KIP-890).
 
-use std::collections::BTreeSet;
-
 use coordinators::transaction::{
     AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
 };
@@ -37,7 +35,7 @@ async fn add(context: &Context, request: AddOffsetsToTxnRequest) -> Result<Error
         transactional_id: request.transactional_id.clone(),
         producer_id: request.producer_id,
         producer_epoch: request.producer_epoch,
-        partitions: Partitions::from([(OFFSETS_TOPIC.to_owned(), BTreeSet::from([index]))]),
+        partitions: Partitions::from([(OFFSETS_TOPIC.to_owned(), ordered::set([index]))]),
         client_transaction_version: TransactionVersion::V0,
         supports_producer_fenced: context.version >= FIRST_FENCED_VERSION,
     });

@@ -3,6 +3,7 @@
 //! v2 adds PRODUCER_FENCED (KIP-588). v4 adds batching and verification (KIP-890) and is sent only by brokers. v5 adds
 //! TRANSACTION_ABORTABLE.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use coordinators::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
@@ -86,7 +87,7 @@ fn validate_partitions(context: &Context, transactional_id: &str, partitions: &P
     // partition with AddOffsetsToTxn instead.
     let may_write = |topic: &str| !is_internal(topic) && context.authorize(Operation::Write, Resource::topic(topic));
     let forbidden: BTreeSet<&str> = match from_client {
-        true => partitions.keys().map(String::as_str).filter(|topic| !may_write(topic)).collect(),
+        true => partitions.keys().map(String::as_str).filter(|topic| !may_write(topic)).collect_set(),
         false => BTreeSet::new(),
     };
     let code = |topic: &str, index: i32| match () {
@@ -97,7 +98,7 @@ fn validate_partitions(context: &Context, transactional_id: &str, partitions: &P
         () => ErrorCode::OPERATION_NOT_ATTEMPTED,
     };
     let codes: PartitionCodes =
-        each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code(topic, index))).collect();
+        each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code(topic, index))).collect_map();
     let is_rejection = |code: &ErrorCode| *code != ErrorCode::OPERATION_NOT_ATTEMPTED;
     codes.values().any(is_rejection).then_some(codes)
 }

@@ -1,5 +1,6 @@
 //! AlterClientQuotas: sets and removes quotas (KIP-546). A change is in effect by the time it is acknowledged.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
@@ -22,7 +23,7 @@ pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) 
     let permitted = context.check_cluster(Operation::AlterConfigs);
     let (mut outcomes, mut alterations) = (Outcomes::new(), Vec::new());
     for RequestedEntryData { entity, ops } in request.entries {
-        let entity = QuotaEntity(entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect());
+        let entity = QuotaEntity(entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect_map());
         let outcome = match &permitted {
             Err(error) => Err(error.clone()),
             Ok(()) if outcomes.contains_key(&entity) => invalid(format!("Ignoring duplicate entity {entity}")),

@@ -1,5 +1,6 @@
 //! Resolves, authorizes and alters config resources for the config APIs.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
@@ -7,8 +8,8 @@ use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, ConfigAlteration, ConfigResource, check_topic_name};
 use tracing::info;
 
-use context::authorization::default_error;
 use context::Context;
+use context::authorization::default_error;
 
 /// The wire values of Kafka's config resource types.
 pub(crate) const TOPIC: i8 = 2;
@@ -41,7 +42,7 @@ pub(crate) async fn alter_each<R>(
     alteration: fn(&Context, R, bool) -> Result<Option<ConfigAlteration>, ApiError>,
 ) -> Vec<AlterResult> {
     let mut seen = BTreeSet::new();
-    let duplicates: BTreeSet<_> = resources.iter().map(resource_key).filter(|key| !seen.insert(key.clone())).collect();
+    let duplicates = resources.iter().map(resource_key).filter(|key| !seen.insert(key.clone())).collect_set();
     let mut results = Vec::with_capacity(resources.len());
     for requested in resources {
         let key = resource_key(&requested);

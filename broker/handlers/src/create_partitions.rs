@@ -2,6 +2,7 @@
 //!
 //! v3 adds THROTTLING_QUOTA_EXCEEDED (KIP-599).
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
@@ -11,9 +12,9 @@ use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 use tracing::info;
 
-use context::authorization::default_error;
-use context::Context;
 use access::quota::MutationQuota;
+use context::Context;
+use context::authorization::default_error;
 
 const FIRST_THROTTLED_VERSION: i16 = 3;
 
@@ -21,7 +22,7 @@ const FIRST_THROTTLED_VERSION: i16 = 3;
 pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let mut seen = BTreeSet::new();
     let duplicates: BTreeSet<String> =
-        request.topics.iter().filter(|topic| !seen.insert(&topic.name)).map(|topic| topic.name.clone()).collect();
+        request.topics.iter().filter(|topic| !seen.insert(&topic.name)).map(|topic| topic.name.clone()).collect_set();
     let mut results = Vec::with_capacity(request.topics.len());
     let mut reported = BTreeSet::new();
     let mut mutations = MutationQuota::new(context.quota_account(), context.version >= FIRST_THROTTLED_VERSION);

@@ -3,6 +3,7 @@
 //! v1 adds `validate_only` and error messages, v4 broker defaults via −1 (KIP-464), v5 the topic's configs in the
 //! response (KIP-525), v6 THROTTLING_QUOTA_EXCEEDED (KIP-599), and v7 topic ids.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
@@ -14,10 +15,10 @@ use state::cluster::{
 };
 use tracing::info;
 
+use access::quota::MutationQuota;
 use cluster::{default_schemas_cleanup_policy, follows_default_factor, new_id};
 use config::{self, DescribedConfig};
 use context::Context;
-use access::quota::MutationQuota;
 
 const FIRST_THROTTLED_VERSION: i16 = 6;
 
@@ -25,7 +26,7 @@ const FIRST_THROTTLED_VERSION: i16 = 6;
 pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let mut seen = BTreeSet::new();
     let duplicates: BTreeSet<String> =
-        request.topics.iter().filter(|topic| !seen.insert(&topic.name)).map(|topic| topic.name.clone()).collect();
+        request.topics.iter().filter(|topic| !seen.insert(&topic.name)).map(|topic| topic.name.clone()).collect_set();
     let mut results = Vec::with_capacity(request.topics.len());
     let (mut valid, mut partitions) = (Vec::new(), 0);
     let mut reported = BTreeSet::new();

@@ -1,6 +1,6 @@
 //! DeleteRecords: advances log start offsets.
 
-use std::collections::BTreeMap;
+use ordered::CollectOrdered;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -91,8 +91,7 @@ fn awaited_followers(context: &Context, partition: &Partition) -> Vec<AwaitedFol
 async fn checkpoint_start_offsets(context: &Context, partitions: Vec<Arc<Partition>>) -> bool {
     let broker = Arc::clone(&context.broker);
     let write = move || {
-        let dirs: BTreeMap<_, _> =
-            partitions.iter().map(|partition| partition.dir()).map(|dir| (dir.position, dir)).collect();
+        let dirs = partitions.iter().map(|partition| partition.dir()).map(|dir| (dir.position, dir)).collect_map();
         let checkpoint = || dirs.values().try_for_each(|dir| broker.partitions().checkpoint(dir));
         save_log_starts_with(partitions.iter().map(Arc::as_ref), checkpoint)
     };

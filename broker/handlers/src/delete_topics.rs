@@ -2,6 +2,7 @@
 //!
 //! v5 adds error messages and THROTTLING_QUOTA_EXCEEDED (KIP-599). v6 adds deletion by topic id.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::messages::DeleteTopicsRequest;
@@ -11,10 +12,10 @@ use state::acl::{Operation, Resource};
 use state::cluster::{Command, Image};
 use tracing::info;
 
+use access::quota::MutationQuota;
 use cluster::check_schemas_topic_deletion;
 use config::check_unprotected;
 use context::Context;
-use access::quota::MutationQuota;
 
 /// Below this version topics come as a plain list of names.
 const FIRST_ID_VERSION: i16 = 6;
@@ -74,8 +75,12 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
 /// Removes duplicate names from the request and returns one error for each.
 fn without_duplicates(mut requested: Vec<DeleteTopicState>) -> (Vec<DeleteTopicState>, Vec<DeletableTopicResult>) {
     let mut seen = BTreeSet::new();
-    let duplicates: BTreeSet<String> =
-        requested.iter().filter_map(|topic| topic.name.as_ref()).filter(|name| !seen.insert(*name)).cloned().collect();
+    let duplicates: BTreeSet<String> = requested
+        .iter()
+        .filter_map(|topic| topic.name.as_ref())
+        .filter(|name| !seen.insert(*name))
+        .cloned()
+        .collect_set();
     requested.retain(|topic| topic.name.as_ref().is_none_or(|name| !duplicates.contains(name)));
     let error_result = |name| DeletableTopicResult {
         name: Some(name),

@@ -5,6 +5,7 @@
 //!
 //! v4 adds the volume's total and usable bytes (KIP-827). v5 adds cordoned directories (KIP-1066).
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
@@ -23,7 +24,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     }
     let (image, node_id, partitions) = (context.broker.image(), context.broker.node_id(), context.broker.partitions());
     let wanted: Option<BTreeMap<String, Vec<i32>>> =
-        request.topics.map(|topics| topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect());
+        request.topics.map(|topics| topics.into_iter().map(|topic| (topic.topic, topic.partitions)).collect_map());
     let dirs = partitions.dir_set().dirs().iter().enumerate();
     let mut results: Vec<_> = dirs.map(|(position, dir)| describe_dir(&context, position, dir)).collect();
     for topic in image.topics() {

@@ -1,5 +1,6 @@
 //! DescribeTopicPartitions: paginated topic metadata (KIP-966).
 
+use ordered::OrderBy;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
@@ -27,7 +28,7 @@ pub(crate) async fn handle(
         let is_visible = |name: &String| context.authorize_quietly(Operation::Describe, Resource::topic(name));
         names = image.topics().map(|topic| topic.name.to_string()).filter(is_visible).collect();
     }
-    names.sort_unstable();
+    names.order();
     names.dedup();
     if let Some(cursor) = &request.cursor
         && (cursor.partition_index < 0 || !all && !names.contains(&cursor.topic_name))

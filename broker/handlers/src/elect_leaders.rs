@@ -2,6 +2,7 @@
 //!
 //! v1 adds unclean elections and a top-level error (KIP-460). v2 is flexible.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
@@ -47,7 +48,7 @@ pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> El
             .filter_map(|index| check_election_needed(&image, &topic.topic, *index, kind).ok())
             .collect()
     };
-    let elected = elect(&context, kind, requested.iter().flat_map(needed).collect()).await;
+    let elected = elect(&context, kind, requested.iter().flat_map(needed).collect_set()).await;
     let results = requested.into_iter().map(|topic| {
         let outcome = |index: &i32| {
             let outcome = check_election_needed(&image, &topic.topic, *index, kind)

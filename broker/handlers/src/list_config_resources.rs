@@ -2,6 +2,7 @@
 //!
 //! v0 lists only client metrics subscriptions (KIP-1000). v1 supports all resource types (KIP-1142).
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
@@ -21,9 +22,9 @@ pub(crate) async fn handle(context: Context, request: ListConfigResourcesRequest
     if let Err(error_code) = context.check(Operation::DescribeConfigs, Resource::CLUSTER) {
         return ListConfigResourcesResponse { error_code, ..Default::default() };
     }
-    let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect();
+    let mut types: BTreeSet<i8> = request.resource_types.into_iter().collect_set();
     if context.version == 0 {
-        types = BTreeSet::from([CLIENT_METRICS]);
+        types = ordered::set([CLIENT_METRICS]);
     } else if types.is_empty() {
         types.extend(ALL_TYPES);
     }

@@ -6,6 +6,7 @@
 //!
 //! An auto-created topic is returned with its leaders in the same response, so clients need not retry.
 
+use ordered::OrderBy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,7 +72,7 @@ pub(crate) async fn handle(context: Context, request: MetadataRequest) -> Metada
         None => image.topics().filter(is_visible).map(describe).collect(),
         Some(requested) => requested.iter().map(describe_requested).chain(unauthorized).collect(),
     };
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.order_by(|a, b| a.name.cmp(&b.name));
     MetadataResponse {
         brokers: brokers(&context, &image, &reachable),
         cluster_id: image.cluster_id().map(str::to_string),

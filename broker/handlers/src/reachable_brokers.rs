@@ -1,5 +1,6 @@
 //! Determines which brokers a client can reach, and the resulting leaders and offline replicas.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
@@ -13,7 +14,7 @@ pub(super) struct ReachableBrokers(BTreeSet<i32>);
 impl ReachableBrokers {
     pub(super) fn for_client(context: &Context, image: &Image) -> ReachableBrokers {
         let unfenced = image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.broker_id);
-        ReachableBrokers(unfenced.filter(|id| context.advertised_endpoint(*id).is_some()).collect())
+        ReachableBrokers(unfenced.filter(|id| context.advertised_endpoint(*id).is_some()).collect_set())
     }
 
     pub(super) fn contains(&self, broker_id: i32) -> bool {

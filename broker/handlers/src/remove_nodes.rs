@@ -1,5 +1,6 @@
 //! RemoveNodes: starts or cancels the removal of nodes, and lists the nodes with their progress.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
@@ -30,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: RemoveNodesRequest) -> Rem
         image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| partition.replicas.iter().copied());
     let draining = image.node_states().map(|(id, _)| id).filter(|id| image.is_draining(*id));
     let ids: BTreeSet<i32> =
-        members.chain(image.brokers().map(|broker| broker.broker_id)).chain(replicas).chain(draining).collect();
+        members.chain(image.brokers().map(|broker| broker.broker_id)).chain(replicas).chain(draining).collect_set();
     let node = |node_id| ClusterNode { node_id, is_being_removed: image.node_state(node_id).removal.is_some() };
     let has_dynamic_membership = quorum.has_dynamic_membership();
     RemoveNodesResponse { has_dynamic_membership, nodes: ids.into_iter().map(node).collect(), ..Default::default() }

@@ -2,6 +2,7 @@
 //!
 //! v1 adds the status for missing client tags, and topology descriptions (KIP-1331), which Ottla never requests.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use coordinators::group::{GroupRequest, GroupResponse, StreamsHeartbeat, StreamsHeartbeatOutcome, Topics};
@@ -12,9 +13,9 @@ use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, check_topic_name, is_internal};
 use tracing::warn;
 
-use context::authorization::default_error;
 use super::create_topics;
 use config::streams_settings;
+use context::authorization::default_error;
 use context::{Context, HandlerOutcome};
 use coordinator_runtime::expect_response;
 use foundation::features::{STREAMS_GROUPS_VERSION, require_finalized};
@@ -76,7 +77,7 @@ fn validate(context: &Context, request: &StreamsGroupHeartbeatRequest) -> Result
             .chain(&subtopology.repartition_sink_topics)
             .chain(internal.map(|topic| &topic.name))
     });
-    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    let names: BTreeSet<&str> = names.map(String::as_str).collect_set();
     let list = |is_listed: fn(&str) -> bool| {
         let listed: Vec<&str> = names.iter().copied().filter(|name| is_listed(name)).take(NAMED_ERRORS_MAX).collect();
         (!listed.is_empty()).then(|| listed.join(","))

@@ -1,5 +1,6 @@
 //! Collects group state from the group coordinators, once per scrape.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +82,7 @@ async fn collect_into(broker: &Arc<Broker>, views: &mut GroupViews) -> AllRespon
     let Some((counts, mut ids)) = count(broker).await else { return false };
     views.counts = Some(counts);
     let limit = broker.config().metrics_groups_max;
-    ids.sort_unstable();
+    ids.order();
     views.omitted = ids.len().saturating_sub(limit);
     ids.truncate(limit);
     describe_into(broker, ids, views).await

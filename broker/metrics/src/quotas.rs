@@ -5,6 +5,7 @@ use super::exposition::Label::{self, Text};
 use super::exposition::MetricType::Gauge;
 use super::scrape_snapshot::ScrapeView;
 use access::quota::{QUOTA_TYPES, QuotaType, Usage};
+use ordered::OrderBy;
 
 /// A metric's name suffix, help text and value accessor.
 type Family = (&'static str, &'static str, fn(&Usage) -> Option<f64>);
@@ -16,7 +17,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
     for quota_type in QUOTA_TYPES {
         let mut usage = view.broker.quotas().usage(quota_type, now_ms);
-        usage.sort_by(|a, b| a.quota_key.cmp(&b.quota_key));
+        usage.order_by(|a, b| a.quota_key.cmp(&b.quota_key));
         // Bound the number of series. `ottla.metrics.groups.max` limits quota entries too, since each stands for a
         // named client application, as a group does.
         usage.truncate(view.broker.config().metrics_groups_max);

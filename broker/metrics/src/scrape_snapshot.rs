@@ -1,5 +1,6 @@
 //! A snapshot of broker state, taken once per scrape so that its metric families are consistent.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -106,7 +107,7 @@ impl<'a> ScrapeView<'a> {
             image: Arc::clone(&image),
         };
         let limit = broker.config().metrics_partitions_max;
-        let open: BTreeMap<_, _> = broker.partitions().all().into_iter().map(|open| (open.key(), open)).collect();
+        let open = broker.partitions().all().into_iter().map(|open| (open.key(), open)).collect_map();
         let mut too_many_topics = false;
         for topic in image.topics() {
             let Some(topic) = view.add_topic(topic, &open, limit) else { continue };

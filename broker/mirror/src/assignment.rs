@@ -1,5 +1,6 @@
 //! Gives each partition that this broker leads to the fetcher for its leader at the source.
 
+use ordered::OrderBy;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,7 +93,7 @@ async fn assign(
         led.retain(|led| mirror.is_some() && !led.mirrored.is_promoted);
         let mut topics: Vec<String> = led.iter().map(|led| led.partition.topic().to_owned()).collect();
         topics.dedup();
-        topics.sort_unstable();
+        topics.order();
         wanted.send_if_modified(|wanted| std::mem::replace(wanted, topics) != *wanted);
 
         let mut before = std::mem::take(&mut running);

@@ -3,6 +3,7 @@
 //! They are in a file on each node, so no password reaches the metadata or a backup. The file names the cluster that it is for.
 //! Otherwise whoever may create a mirror could have the broker send that password to any address.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ const FILE_MAX_BYTES: u64 = 1 << 20;
 pub(super) fn addresses(list: &str) -> Vec<String> {
     let address = |entry: &str| entry.rsplit("://").next().unwrap_or(entry).trim().to_owned();
     let mut addresses: Vec<_> = list.split(',').map(address).filter(|address| !address.is_empty()).collect();
-    addresses.sort_unstable();
+    addresses.order();
     addresses
 }
 
@@ -36,7 +37,7 @@ pub(super) fn read(dir: Option<&Path>, name: &str, source: &str) -> Result<Arc<C
 
 fn parse(bytes: &[u8], dir: &Path, source: &str) -> Result<Arc<ClientSecurity>, String> {
     let properties = config_files::properties::parse(bytes)?;
-    let unresolved: BTreeMap<&str, &str> = properties.iter().map(|one| (&*one.key, &*one.value)).collect();
+    let unresolved: BTreeMap<&str, &str> = properties.iter().map(|one| (&*one.key, &*one.value)).collect_map();
     let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
     let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
     let (providers, mut settings) = (Providers::new(&unresolved, &environment)?, BTreeMap::<String, String>::new());

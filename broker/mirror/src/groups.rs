@@ -1,5 +1,6 @@
 //! Reads the offsets of the source's groups, and hands them to their coordinators here.
 
+use ordered::OrderBy;
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -87,8 +88,8 @@ impl Mirrors {
                 });
             }
         }
-        pass.report.copied.sort_unstable();
-        pass.report.local.sort_unstable();
+        pass.report.copied.order();
+        pass.report.local.order();
         (pass.report, pass.problems)
     }
 }
@@ -125,7 +126,7 @@ async fn read(
         }
     }
     offsets.retain(|(_, _, offset, _)| *offset >= 0);
-    offsets.sort_unstable();
+    offsets.order();
     Ok(offsets)
 }
 

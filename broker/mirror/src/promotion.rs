@@ -1,6 +1,6 @@
 //! Decides that copying ends. One command records that, so a crash before it changes nothing, and after it the leaders finish.
 
-use std::collections::BTreeSet;
+use ordered::CollectOrdered;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,8 +92,7 @@ impl Mirrors {
         let is_moving = |(key, checksum): &(&(String, Uuid), &u32)| {
             topics.iter().any(|topic| topic.id == key.1) && before.groups.checksums.get(*key) != Some(*checksum)
         };
-        let moving: BTreeSet<_> =
-            after.groups.checksums.iter().filter(is_moving).map(|((group, _), _)| group).collect();
+        let moving = after.groups.checksums.iter().filter(is_moving).map(|((group, _), _)| group).collect_set();
         let committing = |group| format!("group {group}: it is still committing at the source; stop its consumers");
         reasons.extend(moving.into_iter().map(committing));
         if image.topics_of_mirror(name).is_empty() {

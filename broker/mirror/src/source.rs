@@ -1,5 +1,6 @@
 //! Connections to a mirror's source, and what it says about its topics. Nothing here writes to it.
 
+use ordered::OrderBy;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -241,9 +242,9 @@ impl From<MetadataResponse> for SourceView {
     fn from(response: MetadataResponse) -> SourceView {
         let brokers = response.brokers.iter().map(|broker| (broker.node_id, join_address(&broker.host, broker.port)));
         let mut brokers: Vec<_> = brokers.collect();
-        brokers.sort_unstable();
+        brokers.order();
         let named = |mut topic: MetadataResponseTopic| {
-            topic.partitions.sort_unstable_by_key(|partition| partition.partition_index);
+            topic.partitions.order_by_key(|partition| partition.partition_index);
             Some((topic.name.take()?, topic))
         };
         let topics = response.topics.into_iter().filter_map(named).collect();

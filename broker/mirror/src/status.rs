@@ -1,5 +1,6 @@
 //! Describes mirrors, from the metadata and from what their partitions' leaders know.
 
+use ordered::OrderBy;
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -101,7 +102,7 @@ impl Mirrors {
                 partitions,
             });
         }
-        topics.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        topics.order_by(|one, other| one.name.cmp(&other.name));
         let state = match (mirror.is_promoted, mirror.is_paused) {
             (true, _) if topics.iter().any(|topic| topic.state == State::Promoting) => State::Promoting,
             (true, _) => State::Promoted,

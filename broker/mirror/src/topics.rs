@@ -1,6 +1,6 @@
 //! Creates the source's topics here, and follows their partition counts and settings.
 
-use std::collections::BTreeMap;
+use ordered::{CollectOrdered, OrderBy};
 
 use client::mirror::Problem;
 use protocol::ErrorCode;
@@ -16,9 +16,9 @@ use super::Mirrors;
 use super::settings::Settings;
 use super::source::{Source, SourceView};
 use super::status::LeaderStatuses;
-use foundation::clock::wall_ms;
 use cluster::default_schemas_cleanup_policy;
 use config::{check_protected_retention, mirrored_keys, validate_topic_configs};
+use foundation::clock::wall_ms;
 
 /// How many topics one request describes, and one command creates.
 const CHUNK_SIZE: usize = 100;
@@ -53,7 +53,7 @@ fn selected<'a>(
     };
     let mut topics: Vec<_> =
         view.topics.iter().map(|(name, topic)| (name.as_str(), topic)).filter(is_selected).collect();
-    topics.sort_unstable_by_key(|(name, _)| *name);
+    topics.order_by_key(|(name, _)| *name);
     topics
 }
 
@@ -159,7 +159,7 @@ impl Mirrors {
             (new, old) if new == old => None,
             (new, _) => Some((key.to_owned(), new.cloned().map_or(ConfigOperation::Delete, ConfigOperation::Set))),
         };
-        let changes: BTreeMap<_, _> = mirrored_keys().filter_map(change).collect();
+        let changes = mirrored_keys().filter_map(change).collect_map();
         if changes.is_empty() {
             return Ok(());
         }

@@ -1,5 +1,6 @@
 //! Looks up the leader's log start and end offsets after a follower gets OFFSET_OUT_OF_RANGE.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -62,5 +63,5 @@ async fn list_offsets(
         let succeeded = topic.partitions.into_iter().filter(|partition| partition.error_code.is_none());
         succeeded.map(move |partition| ((name.to_string(), partition.partition_index), partition.offset))
     });
-    Ok(found.collect())
+    Ok(found.collect_map())
 }

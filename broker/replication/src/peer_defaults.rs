@@ -1,5 +1,6 @@
 //! Learns the other brokers' retention defaults, so that this broker removes no records by a setting that only it has.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +71,9 @@ fn publish(cluster: &Cluster, answers: &BTreeMap<i32, Answer>) {
         // A running broker answers soon. Until then it counts as one that keeps everything.
         None => (!broker.fenced).then(|| (broker.broker_id, RetentionDefaults::default())),
     });
-    cluster.partitions().set_retention_defaults(KnownDefaults { own: own_defaults(cluster), others: others.collect() });
+    cluster
+        .partitions()
+        .set_retention_defaults(KnownDefaults { own: own_defaults(cluster), others: others.collect_map() });
 }
 
 async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {

@@ -3,6 +3,7 @@
 //! A partition is stalled while it has lag and the group finishes none of its records. The cause does not matter, so
 //! this also covers a group without members, a blocked dead-letter queue, and a partition that its leader cannot load.
 
+use ordered::OrderBy;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -104,7 +105,7 @@ async fn list(groups: &GroupCoordinators) -> Vec<String> {
             group_ids.extend(listed.into_iter().map(|group| group.group_id));
         }
     }
-    group_ids.sort_unstable();
+    group_ids.order();
     group_ids
 }
 

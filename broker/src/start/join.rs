@@ -1,5 +1,6 @@
 //! `--join`: finds the cluster's controllers through a broker or controller address, and gets a node ID if necessary.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,7 +127,7 @@ async fn likely_controllers(
     for seed in seeds.iter().cloned() {
         let is_on_seed_host = stored.addresses.iter().any(|(host, _)| *host == seed.host);
         let known = stored.addresses.iter().filter(|(host, _)| *host == seed.host || !is_on_seed_host);
-        let mut ports: BTreeSet<u16> = known.map(|(_, port)| *port).collect();
+        let mut ports: BTreeSet<u16> = known.map(|(_, port)| *port).collect_set();
         if ports.is_empty() {
             ports.insert(DEFAULT_CONTROLLER_PORT);
         }

@@ -138,7 +138,7 @@ impl EffectiveSubscription {
             effective.interval_ms = effective.interval_ms.min(subscription.interval_ms);
         }
         if effective.metrics.contains(ALL_METRICS) {
-            effective.metrics = BTreeSet::from([ALL_METRICS.to_owned()]);
+            effective.metrics = ordered::set([ALL_METRICS.to_owned()]);
         }
         effective
     }

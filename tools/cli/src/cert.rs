@@ -3,7 +3,7 @@
 //! Each certificate is written in three forms: a `.pem` file with the key and chain, for Kafka's PEM keystores;
 //! separate `.crt` and `.key` files, for librdkafka and most other clients; and a `.p12` file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::net::IpAddr;
@@ -194,7 +194,8 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     replace_file(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
     let files = ["pem", "crt", "key", "p12"].map(|extension| (extension, path(extension).display().to_string()));
     let ca_file = dir.join("ca.crt").display().to_string();
-    let result = serde_json::json!({ "common_name": common_name, "names": names, "files": BTreeMap::from(files), "ca": ca_file });
+    let result =
+        serde_json::json!({ "common_name": common_name, "names": names, "files": ordered::map(files), "ca": ca_file });
     print_result(
         *output,
         &result,

@@ -1,6 +1,7 @@
 //! Shell completion. The scripts are generated from the command line's declaration, and ask `ottla` for the names of topics and
 //! groups.
 
+use ordered::OrderBy;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,8 +9,8 @@ use clap::ArgMatches;
 use clap_complete::Shell;
 use client::{ClientError, Target};
 
-use toolkit::admin::partial_queries;
 use crate::arguments::{BOOTSTRAP_VARIABLE, command_definition};
+use toolkit::admin::partial_queries;
 use toolkit::connection_settings::{self, CONFIG_VARIABLE};
 
 /// The first argument with which the scripts call `ottla`. The command line so far follows it.
@@ -65,7 +66,7 @@ pub(crate) fn names(words: &[String]) -> Vec<String> {
         names.retain(|name| {
             name.starts_with(prefix) && is_plain(name) && !(prefix.is_empty() && name.starts_with("__"))
         });
-        names.sort();
+        names.order();
         Some(names)
     };
     find().unwrap_or_default()

@@ -1,6 +1,7 @@
 //! Queries cluster health: which nodes are down and for how long, and which partitions are at risk. `ottla cluster`,
 //! `ottla doctor` and the console share the diagnostics in [`client::health`].
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -43,7 +44,7 @@ impl Membership {
         let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
         let mut cluster = connection.send(&request).await?;
         ClientError::check("the cluster", cluster.error_code, cluster.error_message.take())?;
-        cluster.brokers.sort_by_key(|broker| broker.broker_id);
+        cluster.brokers.order_by_key(|broker| broker.broker_id);
         let (controller, quorum) = match quorum::describe_with_connection(connection).await {
             Ok(quorum) => (Some(quorum.state.leader_id), Some(quorum)),
             Err(error) if is_unsupported_or_unauthorized(&error) => (Some(cluster.controller_id), None),
@@ -114,7 +115,7 @@ async fn limit_to_settled_replicas(
         return;
     }
     let Ok(Ok(moves)) = timeout(TIMEOUT, reassignments::list(connection, None)).await else { return };
-    let moving: BTreeSet<&str> = moves.keys().map(|partition| &*partition.topic).collect();
+    let moving: BTreeSet<&str> = moves.keys().map(|partition| &*partition.topic).collect_set();
     for topic in &metadata.topics {
         let Some(name) = topic.name.as_deref().filter(|name| moving.contains(name)) else { continue };
         let settled_count = |partition: &MetadataResponsePartition| {

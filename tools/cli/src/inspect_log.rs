@@ -1,5 +1,6 @@
 //! `ottla log`: inspects a partition's segment files offline.
 
+use ordered::OrderBy;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -79,7 +80,7 @@ fn segments(path: &Path) -> Result<Vec<PathBuf>, Failure> {
             found.push(path);
         }
     }
-    found.sort();
+    found.order();
     if found.is_empty() {
         let text = format!(
             "{}: no log segments found; specify a partition directory, such as DATA/TOPIC-0, or a .log file",

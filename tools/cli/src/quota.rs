@@ -100,8 +100,7 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &QuotaCommand) -> Outcome
     };
     let entity = entity.entity();
     let names = entity.iter().map(|(kind, name)| (*kind, Some(*name).filter(|name| !name.is_empty())));
-    let result =
-        json!({ "entity": BTreeMap::from_iter(names), "limits": BTreeMap::from_iter(changes.iter().cloned()) });
+    let result = json!({ "entity": ordered::map(names), "limits": ordered::map(changes.iter().cloned()) });
     quotas::alter(cluster, &entity, changes).await?;
     let named =
         |(kind, name): &EntityComponent<'_>| format!("{kind} {}", if name.is_empty() { DEFAULT_ENTITY } else { name });

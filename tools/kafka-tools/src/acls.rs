@@ -1,5 +1,6 @@
 //! `kafka-acls`: adds, removes and lists ACLs.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::stdin;
 
@@ -236,7 +237,10 @@ fn entries(parsed: &ParsedArgs, operations: &[Operation]) -> Result<BTreeSet<Acc
 }
 
 fn principals(parsed: &ParsedArgs, flag: &str) -> Result<BTreeSet<String>, Failure> {
-    parsed.values(flag).map(|text| super::parse_principal(text).map(|principal| principal.to_string())).collect()
+    parsed
+        .values(flag)
+        .map(|text| super::parse_principal(text).map(|principal| principal.to_string()))
+        .try_collect_set()
 }
 
 async fn add(connection: &Connection, requested_acls: RequestedAcls) -> Outcome {

@@ -1,5 +1,6 @@
 //! `kafka-broker-api-versions`: lists the API versions that each broker supports.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -43,7 +44,7 @@ pub(super) fn print_node(node: &DescribeClusterBroker, versions: Result<ApiVersi
 
 fn format_versions(versions: &ApiVersionsResponse) -> String {
     let supported: BTreeMap<i16, (i16, i16)> =
-        versions.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+        versions.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect_map();
     let is_shown = |key: &i16| supported.contains_key(key) || !INTER_BROKER_APIS.contains(key);
     let last = supported.keys().next_back().copied().unwrap_or_default().max(LAST_API_KEY);
     let mut lines = Vec::new();

@@ -1,6 +1,7 @@
 //! `kafka-cluster`: shows the cluster ID, endpoints and API versions, and unregisters brokers and controllers.
 
 use client::ClientError;
+use ordered::OrderBy;
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
@@ -64,7 +65,7 @@ async fn unregister_controller(parsed: &ParsedArgs) -> Outcome {
 async fn api_versions(parsed: &ParsedArgs) -> Outcome {
     let endpoint = cluster_endpoint(parsed).await?;
     let mut sorted: Vec<_> = endpoint.cluster.brokers.iter().collect();
-    sorted.sort_by_key(|node| node.broker_id);
+    sorted.order_by_key(|node| node.broker_id);
     for node in sorted {
         let versions = async { nodes::api_versions(&endpoint.node(node.broker_id).await?).await };
         broker_api_versions::print_node(node, versions.await)?;

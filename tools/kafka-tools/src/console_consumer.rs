@@ -1,5 +1,6 @@
 //! `kafka-console-consumer` and its schema-aware variants from Confluent.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::Duration;
@@ -95,7 +96,7 @@ pub(super) fn client_properties(parsed: &ParsedArgs) -> Result<Properties, Failu
 
 /// Fails if the config file, the command-line properties and `--group` specify different group IDs.
 fn check_single_group(group_ids: [Option<&str>; 3]) -> Outcome {
-    let groups: BTreeSet<&str> = group_ids.into_iter().flatten().collect();
+    let groups: BTreeSet<&str> = group_ids.into_iter().flatten().collect_set();
     if groups.len() < 2 {
         return Ok(());
     }

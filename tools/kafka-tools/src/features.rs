@@ -1,5 +1,6 @@
 //! `kafka-features`: describes and changes feature levels.
 
+use ordered::OrderBy;
 use std::fmt::Write;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
@@ -39,7 +40,7 @@ async fn describe(parsed: &ParsedArgs) -> Outcome {
     let endpoint = cluster_endpoint(parsed).await?;
     let found = features::describe(&endpoint, parsed.number("node-id")?).await.map_err(to_java_failure)?;
     let mut supported = found.supported_features;
-    supported.sort_by(|a, b| a.name.cmp(&b.name));
+    supported.order_by(|a, b| a.name.cmp(&b.name));
     let epoch = match found.finalized_features_epoch {
         ..0 => "-".to_string(),
         epoch => epoch.to_string(),
@@ -82,7 +83,7 @@ async fn update(parsed: &ParsedArgs, command: &str) -> Outcome {
              maxVersionLevel:{level} is < 1."
         )));
     }
-    levels.sort_unstable();
+    levels.order();
     let dry_run = parsed.has("dry-run");
     let endpoint = cluster_endpoint(parsed).await?;
     let updated = features::update(&endpoint, &levels, upgrade_type, dry_run).await;

@@ -1,5 +1,6 @@
 //! `kafka-get-offsets`: prints the earliest, latest or timestamp-based offsets of partitions.
 
+use ordered::OrderBy;
 use std::fmt::Write;
 
 use client::TopicPartition;
@@ -7,7 +8,9 @@ use client::TopicPartition;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, java_split, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
-use toolkit::admin::offsets::{EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP};
+use toolkit::admin::offsets::{
+    EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP,
+};
 use toolkit::admin::{offsets, topics};
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
@@ -83,7 +86,7 @@ async fn execute(parsed: &ParsedArgs) -> Outcome {
         .map(|(topic_partition, result)| (topic_partition.to_string(), topic_partition, result))
         .collect();
     // Sort as text, so that partition 10 comes before 2, as in Kafka's tool.
-    found.sort_by(|a, b| a.0.cmp(&b.0));
+    found.order_by(|a, b| a.0.cmp(&b.0));
     let mut text = String::new();
     for (name, topic_partition, result) in found {
         match result {

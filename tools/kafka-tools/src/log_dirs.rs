@@ -1,5 +1,6 @@
 //! `kafka-log-dirs`: reports log directory usage by broker and partition.
 
+use ordered::OrderBy;
 use serde::Serialize;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
@@ -83,7 +84,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
                 })
             });
             let mut partitions: Vec<Partition> = partitions.collect();
-            partitions.sort_by(|a, b| a.partition.cmp(&b.partition));
+            partitions.order_by(|a, b| a.partition.cmp(&b.partition));
             let error = (!dir.error_code.is_none()).then(|| dir.error_code.to_string());
             LogDir { partitions, error, log_dir: dir.log_dir }
         };

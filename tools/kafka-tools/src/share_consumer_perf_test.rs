@@ -1,5 +1,6 @@
 //! `kafka-share-consumer-perf-test`: measures the throughput of a share group.
 
+use ordered::OrderBy;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -104,7 +105,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         tasks.spawn(async move { (number, run.consume(consumer, number, start_ms).await) });
     }
     let (mut results, mut all) = (tasks.join_all().await, Totals::starting_at(start_ms));
-    results.sort_by_key(|(number, _)| *number);
+    results.order_by_key(|(number, _)| *number);
     for (number, totals) in results {
         let totals = totals?;
         all.add(totals);

@@ -1,5 +1,6 @@
 //! `kafka-topics`: creates, lists, describes, alters and deletes topics.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -271,7 +272,7 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     };
     let names: Vec<String> = found.into_iter().map(|topic| topic.name).collect();
     let live_brokers: BTreeSet<i32> =
-        nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
+        nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect_set();
     let filters: Vec<&str> = PARTITION_FILTERS.into_iter().filter(|filter| parsed.has(filter)).collect();
     let described = topics::describe(cluster, &names).await?;
     let ongoing = ongoing_reassignments(cluster, &described).await?;

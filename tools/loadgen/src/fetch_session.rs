@@ -1,6 +1,7 @@
 //! The client side of an incremental fetch session (KIP-227). The first request lists every partition, and later
 //! requests list only the changes.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 /// The epoch of a full fetch request that creates a session.
@@ -58,7 +59,7 @@ impl FetchSession {
         let is_new = |position: &&FetchPosition| self.cached_offsets.get(&position.partition) != Some(&position.offset);
         let changed: Vec<FetchPosition> = positions.iter().filter(is_new).copied().collect();
         let current_offsets: BTreeMap<i32, i64> =
-            positions.iter().map(|position| (position.partition, position.offset)).collect();
+            positions.iter().map(|position| (position.partition, position.offset)).collect_map();
         let forgotten =
             self.cached_offsets.keys().filter(|partition| !current_offsets.contains_key(partition)).copied().collect();
         self.cached_offsets = current_offsets;

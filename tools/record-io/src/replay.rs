@@ -16,11 +16,11 @@ use record_view::Filter;
 use schemas::LogicalScope;
 use serde::Serialize;
 
+use crate::consume::filter_input;
+use crate::schema::{Decoder, RegistryArgs};
 use toolkit::admin::configs;
 use toolkit::clock::now_ms;
-use crate::consume::filter_input;
 use toolkit::error::{Failure, Outcome};
-use crate::schema::{Decoder, RegistryArgs};
 use toolkit::terminal_output::{OutputArgs, print_as};
 use toolkit::value_parsers::{codec, timestamp_ms};
 
@@ -277,7 +277,7 @@ impl Cursor {
             if end.into_values().any(|end| end <= offset) {
                 return Ok(None);
             }
-            self.consumer.assign_at(BTreeMap::from([(partition.clone(), offset)]), Some(StartOffset::Earliest));
+            self.consumer.assign_at(ordered::map([(partition.clone(), offset)]), Some(StartOffset::Earliest));
         }
         let mut last_progress = Instant::now();
         while last_progress.elapsed() < STALL_TIMEOUT {

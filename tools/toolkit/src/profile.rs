@@ -1,5 +1,6 @@
 //! Named profiles: client properties files in the user's configuration directory.
 
+use ordered::OrderBy;
 use std::path::PathBuf;
 
 use crate::error::Failure;
@@ -23,7 +24,7 @@ pub fn load(name: &str) -> Result<Properties, Failure> {
     let files = std::fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let profiles = files.filter(|file| file.extension().is_some_and(|extension| extension == EXTENSION));
     let mut names: Vec<String> = profiles.filter_map(|file| Some(file.file_stem()?.to_str()?.to_owned())).collect();
-    names.sort();
+    names.order();
     let known = if names.is_empty() { String::new() } else { format!(", or use one of: {}", names.join(", ")) };
     Err(Failure::Input(format!(
         "there is no profile {name}\n  write bootstrap.servers and the client's other properties to {}{known}",

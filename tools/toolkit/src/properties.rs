@@ -1,5 +1,6 @@
 //! Kafka client properties, from properties files and `key=value` arguments.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -67,7 +68,7 @@ impl Properties {
     pub fn resolve(self) -> Result<Properties, Failure> {
         let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
         let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
-        let unresolved = self.0.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        let unresolved = self.0.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect_map();
         let providers = Providers::new(&unresolved, &environment).map_err(Failure::Input)?;
         let mut settings = BTreeMap::new();
         for (key, value) in self.0.iter().filter(|(key, _)| !providers.keys.contains(*key)) {

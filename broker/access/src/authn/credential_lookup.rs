@@ -1,6 +1,7 @@
 //! Credential lookup for SASL: configured accounts, SCRAM credentials and delegation tokens in the cluster metadata,
 //! and OAuth tokens.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -11,11 +12,11 @@ use security::{
 use state::cluster::{Image, ScramCredentials, StoredScramCredential};
 
 use super::jwks_cache::JwksCache;
-use foundation::clock::wall_ms;
 use config::{BrokerConfig, SaslSettings};
+use foundation::clock::wall_ms;
 use foundation::mutex::lock;
-use partition::Partitions;
 use foundation::principal::{BROKER, Principal};
+use partition::Partitions;
 
 const USER_PREFIX: &str = "User:";
 /// The mechanism with which brokers authenticate using the cluster secret. See `broker/cluster/src/peer_credentials.rs`.
@@ -63,7 +64,7 @@ impl CommonAccounts {
         let cluster_secret = config.peer_secret();
         CommonAccounts {
             partitions: Arc::clone(partitions),
-            users: users.collect(),
+            users: users.collect_map(),
             cluster_secret: cluster_secret.map(Password::new),
             previous_cluster_secret: config.previous_secret().map(Password::new),
             token_secret: config.delegation_tokens.as_ref().map(|tokens| tokens.secret.clone()),

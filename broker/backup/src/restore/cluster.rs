@@ -2,6 +2,7 @@
 //!
 //! Every broker runs these steps. The metadata commands are conditional, so each takes effect once.
 
+use ordered::CollectOrdered;
 use std::time::Duration;
 
 use archive::{
@@ -19,9 +20,9 @@ use super::retention::RetentionGuard;
 use crate::error::BackupError;
 use crate::peers::active_brokers;
 use crate::service::Backup;
-use foundation::clock::wall_ms;
 use cluster::new_id;
 use config::{BackupConfig, BrokerConfig};
+use foundation::clock::wall_ms;
 use partition::remote::{Activity, RemoteStorage};
 
 /// How many partitions and other records one command imports.
@@ -127,11 +128,7 @@ impl Backup {
     ///
     /// # Errors
     /// If there is no suitable restore point, it is damaged, or another node has prevented the restore.
-    pub async fn restore_cluster(
-        &self,
-        is_pending: bool,
-        report: &(dyn Fn(String) + Sync),
-    ) -> Result<(), String> {
+    pub async fn restore_cluster(&self, is_pending: bool, report: &(dyn Fn(String) + Sync)) -> Result<(), String> {
         let (image, is_requested) = (self.cluster.image(), self.cluster.config().backup.restore_time_ms.is_some());
         if running_restore(&image).is_none() && !(is_requested && is_new(&image)) {
             // A cluster that has its backup in the bucket to restore from is merely getting a new node.
@@ -299,7 +296,7 @@ impl Backup {
                 // A partition that was leaving tiered storage is downloaded whole.
                 if config.topic_config(Some(&placed.topic.configs.clone().into())).local_retention.is_some() {
                     placed.source.tiered =
-                        rows.filter_map(|row| Some((row.partition.partition, row.tiered_part()?))).collect();
+                        rows.filter_map(|row| Some((row.partition.partition, row.tiered_part()?))).collect_map();
                 }
                 partitions += topic.partitions.len();
                 topics.push(placed);

@@ -1,5 +1,6 @@
 //! Downloads this broker's replicas of the topics that are being restored.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -59,7 +60,7 @@ pub(super) async fn download_pending(backup: &Backup) -> Result<(), BackupError>
         by_point.entry(&restore.point_key).or_default().push((*topic_id, restore.source_id));
     }
     for (point_key, mut topics) in by_point {
-        topics.sort_by_key(|(_, source_id)| *source_id);
+        topics.order_by_key(|(_, source_id)| *source_id);
         let source = async {
             let point = archive.point(point_key).await?;
             Ok::<_, BackupError>((archive.partitions(&point).await?, point.times.completed_ms))

@@ -3,6 +3,7 @@
 //! The original's defaults may have come from its files, so a restore point saves them, and a restored topic gets those
 //! that keep more as its own settings. Records that have outlived even that retention are held for a day.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use archive::{Archive, ArchiveError, ExtentCursor, PartitionPoint, RestorePoint, format_time};
@@ -10,8 +11,8 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use state::cluster::{NewTopic, OFFSETS_TOPIC, is_internal};
 use tracing::{info, warn};
 
-use foundation::clock::stamp_ms;
 use config::BrokerConfig;
+use foundation::clock::stamp_ms;
 use partition::Partitions;
 
 const POLICY_KEY: &str = "cleanup.policy";
@@ -44,7 +45,7 @@ pub(crate) fn saved_defaults(partitions: &Partitions) -> BTreeMap<String, String
 fn own_defaults(config: &BrokerConfig) -> BTreeMap<String, String> {
     let topic_default = |key: &str| Some((key.to_owned(), config.topic_values.get(key)?.to_string()));
     let offsets = (OFFSETS_KEY.to_owned(), (config.group.offsets_retention_ms / MINUTE_MS).to_string());
-    LIMIT_KEYS.into_iter().chain([POLICY_KEY]).filter_map(topic_default).chain([offsets]).collect()
+    LIMIT_KEYS.into_iter().chain([POLICY_KEY]).filter_map(topic_default).chain([offsets]).collect_map()
 }
 
 /// A restore point, and the settings of the cluster that its topics are restored into.

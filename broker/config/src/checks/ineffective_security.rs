@@ -1,6 +1,7 @@
 //! Detects security settings that have no effect as configured. Accepting them silently would make the broker look
 //! protected when it is not.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use client::health::is_loopback_host;
@@ -173,7 +174,7 @@ impl BrokerConfig {
             [Ssl, SaslPlaintext, SaslSsl].into_iter().find(|known| known.name() == protocol)
         });
         let quorum_protocol = self.membership.as_ref().map(|membership| membership.default_listener.security.protocol);
-        opened.chain(named).chain(quorum_protocol).collect()
+        opened.chain(named).chain(quorum_protocol).collect_set()
     }
 
     /// Returns warnings for security settings that are valid but probably unintended.

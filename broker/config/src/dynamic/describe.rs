@@ -1,5 +1,6 @@
 //! Builds DescribeConfigs results: each key's value, source, synonyms and documentation.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,7 +86,7 @@ fn synonyms_of(key: &'static ConfigKey, layers: &Layers) -> Vec<ConfigSynonym> {
         layers.values(synonym_key).into_iter().map(|(value, source)| synonym(synonym_key.name, &value, source))
     });
     let mut synonyms: Vec<_> = entries.collect();
-    synonyms.sort_by_key(|synonym| synonym.source);
+    synonyms.order_by_key(|synonym| synonym.source);
     let own_name_index = synonyms.iter().position(|synonym| synonym.name == key.name).unwrap_or(synonyms.len());
     synonyms.split_off(own_name_index)
 }
@@ -181,7 +182,7 @@ fn listener_row(name: &str, layers: &Layers) -> Option<DescribedConfig> {
     let mut synonyms: Vec<_> = prefixed.collect();
     let value = synonyms.first()?.value.clone().filter(|_| key.kind != ConfigType::Password);
     synonyms.extend(layers.values(key).into_iter().map(|(value, source)| synonym(key.name, &value, source)));
-    synonyms.sort_by_key(|synonym| synonym.source);
+    synonyms.order_by_key(|synonym| synonym.source);
     let read_only = per_listener_key(name).is_none() || !key.is_dynamic();
     Some(DescribedConfig { name: name.to_owned().into(), value, ..row(key, None, synonyms, read_only) })
 }
@@ -199,7 +200,7 @@ pub fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
         let read_only = name != key.name;
         Some(DescribedConfig { name: name.clone().into(), ..row(key, Some(value), synonyms, read_only) })
     };
-    let names = configs.keys().map(String::as_str).collect();
+    let names = configs.keys().map(String::as_str).collect_set();
     let unknown_rows = unknown_key_rows(&[(names, ValueSource::DynamicDefaultBroker)]);
     configs.iter().filter_map(describe).chain(unknown_rows).collect()
 }

@@ -1,5 +1,6 @@
 //! The effective configuration of a topic: its overrides on top of the broker's defaults.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::records::{Codec, TimestampType};
@@ -91,7 +92,7 @@ pub(crate) type TopicValues = BTreeMap<&'static str, Value>;
 impl TopicConfig {
     /// Returns this broker's defaults for all topic keys.
     pub(crate) fn default_values(layers: &Layers) -> TopicValues {
-        key_table::topic_keys().map(|key| (key.name, layers.topic_default(key))).collect()
+        key_table::topic_keys().map(|key| (key.name, layers.topic_default(key))).collect_map()
     }
 
     /// Returns the settings that the log enforces.

@@ -1,6 +1,7 @@
 //! Derives each listener's TLS and SASL settings, and the credentials that nodes use with each other. An incomplete
 //! setup is rejected with the exact name of the missing key.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -159,7 +160,7 @@ impl SecurityResolver<'_> {
                 false => None,
             },
             session_max_ms: settings.get("connections.max.reauth.ms").map(ms).filter(|ms| *ms > 0),
-            session_max_ms_by_mechanism: mechanism_lifetimes.collect(),
+            session_max_ms_by_mechanism: mechanism_lifetimes.collect_map(),
             receive_max_bytes: settings
                 .get("sasl.server.max.receive.size")
                 .and_then(|text| text.trim().parse().ok())
@@ -216,11 +217,7 @@ impl SecurityResolver<'_> {
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(crate) fn inter_broker_security(
-        &self,
-        listener: &Listener,
-        has_secret: bool,
-    ) -> Result<PeerSecurity, String> {
+    pub(crate) fn inter_broker_security(&self, listener: &Listener, has_secret: bool) -> Result<PeerSecurity, String> {
         let key = "sasl.mechanism.inter.broker.protocol";
         let mut client_settings = self.client_settings(listener);
         let Some(sasl) = &listener.security.sasl else { return Ok(PeerSecurity { client_settings }) };
@@ -318,7 +315,7 @@ impl SecurityResolver<'_> {
         let keys = CLIENT_TLS_KEYS.iter().filter(|_| listener.security.tls.is_some());
         let tls_settings =
             keys.filter_map(|key| Some(((*key).to_owned(), Secret::new(self.tls_setting(&settings, key)?))));
-        tls_settings.chain([("security.protocol".to_owned(), Secret::new(protocol.name()))]).collect()
+        tls_settings.chain([("security.protocol".to_owned(), Secret::new(protocol.name()))]).collect_map()
     }
 
     /// Returns the mechanism and account with which nodes authenticate to each other, or `None` to use credentials

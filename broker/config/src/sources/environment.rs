@@ -14,6 +14,7 @@
 
 mod schema_registry;
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use super::file_and_provider_values;
@@ -105,10 +106,11 @@ pub(crate) struct EnvSettings {
 pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
     // Sort the variables, so that the result does not depend on the environment's order when two variables map to the
     // same key.
-    let raw: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (trim_name(name), &**value)).collect();
-    let unquoted: BTreeMap<&str, Option<String>> = raw.iter().map(|(name, value)| (*name, unquote(value))).collect();
+    let raw: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (trim_name(name), &**value)).collect_map();
+    let unquoted: BTreeMap<&str, Option<String>> =
+        raw.iter().map(|(name, value)| (*name, unquote(value))).collect_map();
     let variables: BTreeMap<&str, &str> =
-        raw.iter().map(|(name, value)| (*name, unquoted[name].as_deref().unwrap_or(value))).collect();
+        raw.iter().map(|(name, value)| (*name, unquoted[name].as_deref().unwrap_or(value))).collect_map();
     let mut environment = EnvSettings::default();
     for (variable, value) in &variables {
         schema_registry::read(variable, value, &mut environment);

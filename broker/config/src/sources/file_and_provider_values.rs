@@ -3,6 +3,7 @@
 //! Only startup configuration passes through here. Values from AlterConfigs are never resolved, because a client could
 //! then read the broker's files and environment.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -56,11 +57,8 @@ pub(crate) struct Resolution {
 }
 
 /// Replaces config provider references in `settings`, and removes the settings of the providers themselves.
-pub(crate) fn resolve(
-    settings: &mut BTreeMap<String, Setting>,
-    environment: &[(String, String)],
-) -> Resolution {
-    let values = settings.iter().map(|(key, setting)| (key.as_str(), setting.value.as_str())).collect();
+pub(crate) fn resolve(settings: &mut BTreeMap<String, Setting>, environment: &[(String, String)]) -> Resolution {
+    let values = settings.iter().map(|(key, setting)| (key.as_str(), setting.value.as_str())).collect_map();
     let mut resolution = Resolution::default();
     let providers = match Providers::new(&values, environment) {
         Ok(providers) => providers,

@@ -3,6 +3,7 @@
 //! The Apache and Confluent images name files in `/etc/kafka/secrets`, and pass the JAAS file as a JVM option.
 //! Bitnami's image lists users with passwords, and looks for key stores at fixed mount points.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -61,7 +62,7 @@ pub(crate) fn is_image_key(key: &str) -> bool {
 pub(crate) fn translate(settings: &mut BTreeMap<String, Setting>, config: &mut ConfigSource) -> Vec<String> {
     let image_settings = IMAGE_KEYS.iter().filter_map(|key| Some((*key, settings.remove(*key)?)));
     let image_settings: BTreeMap<&str, Setting> =
-        image_settings.filter(|(_, setting)| !setting.value.trim().is_empty()).collect();
+        image_settings.filter(|(_, setting)| !setting.value.trim().is_empty()).collect_map();
     let mut translator = Translator { image_settings, settings, problems: Vec::new() };
     translator.translate_secret_files(Path::new(SECRETS_DIR));
     translator.detect_mounted_stores(&STORE_DIRS);

@@ -1,5 +1,6 @@
 //! Finds the values that a config key has in each source (dynamic, static, default), in order of precedence (KIP-226).
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -80,11 +81,7 @@ impl Layers {
     }
 
     /// Replaces the dynamic settings of `resource` with `configs`.
-    pub(crate) fn with_dynamic(
-        mut self,
-        resource: &ConfigResource,
-        configs: &BTreeMap<String, String>,
-    ) -> Layers {
+    pub(crate) fn with_dynamic(mut self, resource: &ConfigResource, configs: &BTreeMap<String, String>) -> Layers {
         match resource {
             ConfigResource::DefaultBroker => self.dynamic_default.clone_from(configs),
             _ => self.dynamic_broker.clone_from(configs),
@@ -99,9 +96,9 @@ impl Layers {
     /// Returns the names of all dynamic settings and of unknown static settings, by source, in order of precedence.
     pub fn names(&self) -> [(BTreeSet<&str>, ValueSource); 3] {
         [
-            (self.dynamic_broker.keys().map(String::as_str).collect(), ValueSource::DynamicBroker),
-            (self.dynamic_default.keys().map(String::as_str).collect(), ValueSource::DynamicDefaultBroker),
-            (self.static_config.unknown_keys.iter().map(String::as_str).collect(), ValueSource::StaticBroker),
+            (self.dynamic_broker.keys().map(String::as_str).collect_set(), ValueSource::DynamicBroker),
+            (self.dynamic_default.keys().map(String::as_str).collect_set(), ValueSource::DynamicDefaultBroker),
+            (self.static_config.unknown_keys.iter().map(String::as_str).collect_set(), ValueSource::StaticBroker),
         ]
     }
 
@@ -109,7 +106,7 @@ impl Layers {
     pub(crate) fn listener_setting_names(&self) -> BTreeSet<&str> {
         let dynamic =
             self.dynamic_broker.keys().chain(self.dynamic_default.keys()).filter(|name| listener_key(name).is_some());
-        dynamic.chain(self.static_config.listener_settings.keys()).map(String::as_str).collect()
+        dynamic.chain(self.static_config.listener_settings.keys()).map(String::as_str).collect_set()
     }
 
     /// Returns all values of a per-listener setting, in order of precedence.

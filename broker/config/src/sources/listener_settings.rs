@@ -1,6 +1,7 @@
 //! Reads one listener's settings from the configuration layers. A name with a listener or mechanism prefix wins over a
 //! less specific name, regardless of its source.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use security::Mechanism;
@@ -98,5 +99,5 @@ pub(crate) fn known_listener_names(settings: &BTreeMap<String, Setting>) -> BTre
         REGISTRY_SERVICE.listener_name,
     ];
     let all = configured.chain(listed.map(str::to_owned)).chain(builtin.map(str::to_owned));
-    all.map(|name| name.trim().to_lowercase()).filter(|name| !name.is_empty()).collect()
+    all.map(|name| name.trim().to_lowercase()).filter(|name| !name.is_empty()).collect_set()
 }

@@ -154,7 +154,7 @@ impl ConfigSource {
         // replication factor.
         let replicas = self.expected_brokers().unwrap_or(DEFAULT_REPLICATION_FACTOR).min(DEFAULT_REPLICATION_FACTOR);
         let min_isr = if replicas == DEFAULT_REPLICATION_FACTOR { 2 } else { 1 };
-        BTreeMap::from([
+        ordered::map([
             ("default.replication.factor", replicas.to_string()),
             ("min.insync.replicas", min_isr.to_string()),
             ("offsets.topic.replication.factor", replicas.to_string()),

@@ -1,5 +1,6 @@
 //! Parses `listeners` and `advertised.listeners`.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -13,8 +14,7 @@ use super::listener_security::ListenerSecurity;
 /// The default listener. `localhost` binds both ::1 and 127.0.0.1, although the documentation of `listeners` shows only
 /// 127.0.0.1.
 pub(crate) const DEFAULT_LISTENER: &str = "PLAINTEXT://localhost:9092";
-pub(crate) const NO_CLIENT_LISTENER: &str =
-    "no client listener is configured; add one such as PLAINTEXT://:9092";
+pub(crate) const NO_CLIENT_LISTENER: &str = "no client listener is configured; add one such as PLAINTEXT://:9092";
 
 /// One entry of `listeners`.
 #[derive(Clone, Debug, PartialEq)]
@@ -177,7 +177,7 @@ pub(crate) fn parse_protocols(text: &str) -> Result<BTreeMap<String, String>, St
         Some((name, protocol)) => Ok((name.trim().to_uppercase(), protocol.trim().to_uppercase())),
         None => Err(format!("{entry} is not in the form NAME:PROTOCOL")),
     };
-    entries(text).map(pair).collect()
+    entries(text).map(pair).try_collect_map()
 }
 
 /// Adds each controller listener that is missing from the default `listener.security.protocol.map` as PLAINTEXT. A

@@ -1,5 +1,6 @@
 //! Produce latency by client ID: the broker-side counterpart of the producer's own latency metric.
 
+use ordered::OrderBy;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -75,7 +76,7 @@ pub fn rotate_client_windows() {
 /// Returns the mean produce latency in milliseconds of each client ID, sorted by ID.
 pub fn client_mean_latencies_ms() -> Vec<(String, f64)> {
     let mut means: Vec<_> = CLIENTS.iter().map(|client| (client.key().clone(), client.mean_ms())).collect();
-    means.sort_by(|a, b| a.0.cmp(&b.0));
+    means.order_by(|a, b| a.0.cmp(&b.0));
     means
 }
 

@@ -29,7 +29,23 @@ const OPENRAFT: &str = "openraft";
 
 /// The loggers other than the root, each with its `tracing` targets. The most specific target wins.
 const LOGGERS: &[(&str, &[&str])] = &[
-    ("broker", &["access", "backup", "broker", "cluster", "context", "foundation", "metrics", "mirror", "registry_service", "replication", "share", "telemetry"]),
+    (
+        "broker",
+        &[
+            "access",
+            "backup",
+            "broker",
+            "cluster",
+            "context",
+            "foundation",
+            "metrics",
+            "mirror",
+            "registry_service",
+            "replication",
+            "share",
+            "telemetry",
+        ],
+    ),
     ("broker.config", &["config"]),
     ("broker.coordinator", &["coordinator_runtime"]),
     ("broker.dispatch", &["context::api", "server::dispatch"]),
@@ -124,7 +140,7 @@ impl Levels {
     fn new(root: LevelFilter) -> Levels {
         // Turn openraft's logging off: it logs every failed message to a quorum member, ten times a second for as long
         // as the member is down. Ottla's own quorum code logs the important events.
-        Levels { root, explicit: BTreeMap::from([(OPENRAFT, LevelFilter::OFF)]) }
+        Levels { root, explicit: ordered::map([(OPENRAFT, LevelFilter::OFF)]) }
     }
 
     fn set(&mut self, name: &'static str, level: Option<LevelFilter>) {
@@ -151,7 +167,8 @@ impl Levels {
     }
 
     fn targets(&self) -> Targets {
-        let levels = LOGGERS.iter().flat_map(|(name, targets)| targets.iter().map(|target| (*target, self.effective(name))));
+        let levels =
+            LOGGERS.iter().flat_map(|(name, targets)| targets.iter().map(|target| (*target, self.effective(name))));
         // object_store logs each refresh of a credential at INFO.
         Targets::new()
             .with_default(self.root)

@@ -1,5 +1,6 @@
 //! AlterShareGroupOffsets: sets the start offsets of a share group without members, and creates the group if necessary.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use coordinators::group::{ShareGroupOperation, Topics, UnstartedTopic};
@@ -51,8 +52,7 @@ async fn alter(context: &Context, request: AlterShareGroupOffsetsRequest) -> Res
     let reset = |start_offset: &i64| ShareOperation::Reset { state_epoch: group.epoch, start_offset: *start_offset };
     let (partitions, resets) = (context.broker.share_partitions(), offsets.iter().map(|(key, at)| (*key, reset(at))));
     let outcomes = partitions.coordinators().execute_all(&group_id, resets.collect()).await;
-    let failures: BTreeMap<_, _> =
-        offsets.keys().zip(outcomes).filter_map(|(key, outcome)| Some((*key, outcome.err()?))).collect();
+    let failures = offsets.keys().zip(outcomes).filter_map(|(key, outcome)| Some((*key, outcome.err()?))).collect_map();
     let has_offsets =
         |topic: &UnstartedTopic| offsets.range((topic.topic_id, 0)..=(topic.topic_id, i32::MAX)).count() > 0;
     let added = group.unstarted(&names, &topics).filter(|topic| !group.knows(topic.topic_id) && has_offsets(topic));

@@ -1,5 +1,6 @@
 //! DescribeShareGroupOffsets: the start offsets of share groups. v1 adds the lag (KIP-1226).
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use coordinators::group::{ShareGroup, ShareGroupOperation};
@@ -101,7 +102,7 @@ async fn look_up(
     group: &ShareGroup,
     mut keys: Vec<PartitionKey>,
 ) -> BTreeMap<PartitionKey, PartitionResult> {
-    keys.sort_unstable();
+    keys.order();
     keys.dedup();
     let needs_lag = context.version >= FIRST_LAG_VERSION;
     let found = read_progress(context.broker.share_partitions(), group_id, group, &keys, needs_lag).await;
@@ -116,5 +117,5 @@ async fn look_up(
         }
         (key, result)
     });
-    results.collect()
+    results.collect_map()
 }

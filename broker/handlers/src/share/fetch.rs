@@ -3,6 +3,7 @@
 //! v2 adds an exact record limit (KIP-1206) and the renewal of locks (KIP-1222). While a share partition is loading or
 //! cannot be saved, the fetch gets no records instead of an error, because Java's consumer would throw the error.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +18,9 @@ use tracing::warn;
 use super::acknowledgements::{CLOSE_EPOCH, OPEN_EPOCH, PendingAcknowledgements, WireBatch, WireBatches, moved_leader};
 use super::{check_group, check_ids, error_fields, invalid_request};
 use config::ShareGroupSettings;
-use context::{Context, HandlerOutcome};
-use context::authorization::default_error;
 use context::SHORT_WAIT;
+use context::authorization::default_error;
+use context::{Context, HandlerOutcome};
 use partition::{FetchWaiter, PartitionKey};
 use share::{
     ConnectionSessions, DeliveredRecords, DeliveryRequest, FetchPass, PendingSave, RECHECK_INTERVAL, Receipt,
@@ -235,7 +236,7 @@ impl ShareFetch {
         deliveries: Deliveries,
         acknowledged: Vec<(PartitionKey, Result<(), ApiError>)>,
     ) -> ShareFetchResponse {
-        let mut partitions: BTreeMap<_, _> = self.added.iter().map(|key| (*key, PartitionData::default())).collect();
+        let mut partitions = self.added.iter().map(|key| (*key, PartitionData::default())).collect_map();
         let mut sent_bytes = 0;
         for (key, delivery) in deliveries {
             let data = partitions.entry(key).or_default();

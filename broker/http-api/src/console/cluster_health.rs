@@ -1,5 +1,6 @@
 //! Sends the requests for the checks of [`Survey`], which `ottla doctor` runs too.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -176,7 +177,7 @@ fn topics_at_risk(
     };
     let mut topics: Vec<&Topic> = image.topics().map(|topic| &**topic).filter(is_at_risk).collect();
     // Sort internal topics last: a finding names only the first few partitions, and the user's topics matter most.
-    topics.sort_by_key(|topic| is_internal(&topic.name) || &*topic.name == SCHEMAS_TOPIC);
+    topics.order_by_key(|topic| is_internal(&topic.name) || &*topic.name == SCHEMAS_TOPIC);
     let partition = |(partition_index, state): (i32, &PartitionState)| MetadataResponsePartition {
         partition_index,
         leader_id: if image.is_active(state.leader) { state.leader } else { NO_LEADER },

@@ -2,6 +2,7 @@
 //!
 //! Requests go only to the URLs in `ottla.connect.urls`, and only for users who may describe or alter this cluster.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,7 +95,7 @@ fn without_secrets(text: &str, config: &Config) -> String {
     let mut secrets: Vec<&str> =
         secrets.filter_map(|(_, value)| value.as_str()).filter(|text| text.len() >= SECRET_MIN_BYTES).collect();
     // One secret may contain another.
-    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+    secrets.order_by_key(|secret| std::cmp::Reverse(secret.len()));
     secrets.into_iter().fold(text.to_owned(), |text, secret| text.replace(secret, HIDDEN))
 }
 

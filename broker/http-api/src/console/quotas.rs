@@ -1,5 +1,6 @@
 //! `/api/quotas`: client quotas by user, client id and IP address.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
@@ -17,9 +18,8 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
     let response = session.send(&DescribeClientQuotasRequest { components: Vec::new(), strict: false }).await?;
     check_code(response.error_code, response.error_message)?;
     let quotas = response.entries.unwrap_or_default().into_iter().map(|entry| {
-        let entity: BTreeMap<_, _> =
-            entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect();
-        let limits: BTreeMap<_, _> = entry.values.into_iter().map(|limit| (limit.key, limit.value)).collect();
+        let entity = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect_map();
+        let limits = entry.values.into_iter().map(|limit| (limit.key, limit.value)).collect_map();
         json!({ "entity": entity, "limits": limits })
     });
     Ok(Listing::new(&json!({}), "quotas", quotas))

@@ -1,6 +1,6 @@
 //! Searches the records of a topic in rounds, each of which scans a bounded offset range of every partition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -240,7 +240,7 @@ impl Search {
                     span.end = ends.get(partition).copied().unwrap_or(span.end).max(span.start);
                 }
                 let lost = spans.keys().filter(|partition| !ends.contains_key(partition));
-                progress.unavailable = BTreeSet::from_iter(lost.chain(&self.skipped).copied()).into_iter().collect();
+                progress.unavailable = ordered::set(lost.chain(&self.skipped).copied()).into_iter().collect();
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Broker, topic and group settings for the console, with their values, defaults and documentation.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
@@ -62,7 +63,7 @@ async fn describe(
 /// The defaults are passed in, because the synonyms in a DescribeConfigs response do not always include the value that would
 /// apply without the override.
 fn with_defaults(result: DescribeConfigsResult, defaults: Vec<DescribedConfig>) -> Vec<Value> {
-    let defaults = defaults.into_iter().map(|config| (config.name.to_string(), config.value)).collect();
+    let defaults = defaults.into_iter().map(|config| (config.name.to_string(), config.value)).collect_map();
     result.configs.into_iter().map(|config| setting_json(config, &defaults)).collect()
 }
 

@@ -1,5 +1,6 @@
 //! `/api/topics/NAME`: describes a topic, adds partitions, deletes records, and deletes the topic.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
@@ -133,7 +134,7 @@ async fn delete_on_leader(
 ) -> Result<Vec<DeleteRecordsPartitionResult>, ApiError> {
     // A forwarded request can still run after it has timed out, so it must not stand for whatever is there by then.
     let offsets = match before {
-        Some(offset) => partitions.into_iter().map(|index| (index, offset)).collect(),
+        Some(offset) => partitions.into_iter().map(|index| (index, offset)).collect_map(),
         None => session.end_offsets_on(leader, topic, partitions).await?,
     };
     // Nor may this one, if it has waited while the node was paused. The caller may have produced since it gave up.

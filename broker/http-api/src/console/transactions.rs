@@ -1,5 +1,6 @@
 //! `GET /api/transactions`: the transactions that have begun and are not complete.
 
+use ordered::OrderBy;
 use protocol::messages::describe_transactions::{TopicData, TransactionState};
 use protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use serde_json::json;
@@ -27,7 +28,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
         }
     }
     let is_complete = !session.is_stale() && before.iter().all(|id| asked.contains(id)) && before == coordinators();
-    open.sort_by_key(|(_, transaction)| transaction.transaction_start_time_ms);
+    open.order_by_key(|(_, transaction)| transaction.transaction_start_time_ms);
     let now_ms = wall_ms();
     let row = |(coordinator, transaction): (i32, TransactionState)| {
         let partitions = |topic: TopicData| (topic.topic, json!(topic.partitions));

@@ -1,6 +1,6 @@
 //! Finds the replicas in the log directories at startup, and assigns directories to new replicas.
 
-use std::collections::BTreeSet;
+use ordered::CollectOrdered;
 use std::sync::Arc;
 
 use state::cluster::{Image, Topic};
@@ -20,10 +20,7 @@ fn replica((topic, index): PartitionRef<'_>) -> Replica {
 impl Partitions {
     /// Returns the logs to open at startup: those that have files, and those that should have. Sets aside the
     /// directories of deleted topics, and marks the replicas of offline directories. Blocks on the disk.
-    pub(crate) fn find_existing_logs<'a>(
-        &self,
-        image: &'a Image,
-    ) -> Result<Vec<PartitionRef<'a>>, StorageError> {
+    pub(crate) fn find_existing_logs<'a>(&self, image: &'a Image) -> Result<Vec<PartitionRef<'a>>, StorageError> {
         let mut found = Vec::new();
         for dir in self.opened_dirs() {
             match self.resolve_journal_damage(dir).and_then(|()| scan(&dir.log_dir, image, self.node_id)) {
@@ -34,7 +31,7 @@ impl Partitions {
         if self.dir_set.tracks_replicas() {
             let scanned = found.iter().flat_map(|(_, in_dir)| in_dir).copied();
             let replicas = self.local_replicas(image).chain(scanned).map(replica);
-            let replicas: Vec<Replica> = replicas.collect::<BTreeSet<_>>().into_iter().collect();
+            let replicas: Vec<Replica> = replicas.collect_set().into_iter().collect();
             self.dir_set.reconcile(&replicas, &|path| self.config().log_dirs.is_cordoned(path))?;
             self.remove_deleted();
         }
@@ -61,7 +58,7 @@ impl Partitions {
         image: &'a Image,
         found: &[PartitionRef<'_>],
     ) -> Result<Vec<PartitionRef<'a>>, StorageError> {
-        let present = found.iter().map(|found| replica(*found).partition).collect();
+        let present = found.iter().map(|found| replica(*found).partition).collect_set();
         let mut logs = Vec::new();
         for missing in dir.log_dir.missing_partitions(&present) {
             let index = missing.partition.index;
@@ -103,11 +100,7 @@ impl Partitions {
     }
 
     /// Returns the directory in which to open a log, assigning one if necessary.
-    pub(crate) fn dir_for_opening(
-        &self,
-        topic: &Arc<Topic>,
-        index: i32,
-    ) -> Result<&Arc<LocalDir>, StorageError> {
+    pub(crate) fn dir_for_opening(&self, topic: &Arc<Topic>, index: i32) -> Result<&Arc<LocalDir>, StorageError> {
         let key = (topic.id, index);
         if self.dir_set.dir_of(key).is_none() {
             let is_cordoned = |path: &_| self.config().log_dirs.is_cordoned(path);

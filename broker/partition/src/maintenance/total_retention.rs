@@ -7,6 +7,7 @@
 //! Each append decrements a counter of the bytes left under the limit, so segment sizes need to be summed only when
 //! that counter runs out.
 
+use ordered::OrderBy;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,9 +18,9 @@ use storage::{ClosedSegment, StorageError};
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
+use crate::{DiskSpace, Partition, Trim};
 use foundation::clock::wall_ms;
 use foundation::mutex::lock;
-use crate::{DiskSpace, Partition, Trim};
 
 /// While the logs cannot be brought under the total size limit, the limit is checked again after this many appended
 /// bytes.
@@ -160,7 +161,7 @@ impl TotalRetention {
         let limit_bytes = limit_bytes.min(total_bytes.saturating_add_signed(dir.space.tiered_headroom_bytes()));
         let mut active: Vec<_> =
             tiered.iter().map(|partition| (partition.log().active_segment().1, partition)).collect();
-        active.sort_by_key(|(bytes, _)| *bytes);
+        active.order_by_key(|(bytes, _)| *bytes);
         let mut active_bytes: u64 = active.iter().map(|(bytes, _)| bytes).sum();
         // Only closed segments can be evicted. Rolling early leaves time for their upload.
         while active_bytes > limit_bytes / 2

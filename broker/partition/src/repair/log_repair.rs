@@ -5,6 +5,7 @@
 //! tail was lost. Otherwise, as soon as another replica leads the partition, the log's files are moved aside and its
 //! records are fetched again.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use state::cluster::{Loss, NO_LEADER, Topic};
 use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
+use crate::{LocalDir, Partition, PartitionKey, Partitions, RepairStage};
 use foundation::disk_pool::{self, WriterClass};
 use foundation::instruments::REPAIRED_REPLICAS;
 use foundation::mutex::lock;
-use crate::{LocalDir, Partition, PartitionKey, Partitions, RepairStage};
 
 /// The most logs whose files one call of `check_files` checks.
 const FILE_CHECKS_MAX: usize = 1_000;
@@ -88,7 +89,7 @@ impl Partitions {
 
     /// The replicas that are offline.
     pub fn offline_replicas(&self) -> BTreeMap<PartitionKey, RepairStage> {
-        self.offline.iter().map(|entry| (*entry.key(), *entry.value())).collect()
+        self.offline.iter().map(|entry| (*entry.key(), *entry.value())).collect_map()
     }
 
     /// Closes a damaged log, so that it neither serves nor fetches. Blocks on the disk.

@@ -1,13 +1,14 @@
 //! Describes the scrubber and the repairs for the console.
 
+use ordered::CollectOrdered;
 use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
 
 use super::scrubber::SCRUB_STATS;
+use crate::{PartitionKey, Partitions};
 use foundation::instruments::REPAIRED_REPLICAS;
 use foundation::mutex::lock;
-use crate::{PartitionKey, Partitions};
 
 /// The most replicas that are named.
 const NAMED_MAX: usize = 50;
@@ -44,7 +45,7 @@ impl Partitions {
     pub fn repair_status(&self, may_describe: impl Fn(&str) -> bool) -> RepairStatus {
         let refetching: Vec<PartitionKey> = lock(&self.repairs.refetching).iter().copied().collect();
         let mut states: std::collections::BTreeMap<_, _> =
-            refetching.into_iter().map(|key| (key, "refetching")).collect();
+            refetching.into_iter().map(|key| (key, "refetching")).collect_map();
         for partition in self.all() {
             states.extend((!partition.log().damage().is_empty()).then(|| (partition.key(), "corrupt")));
             states.extend(partition.is_offline().then(|| (partition.key(), "offline")));

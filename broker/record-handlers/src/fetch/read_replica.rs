@@ -1,5 +1,6 @@
 //! Fetch from follower (KIP-392): redirects a consumer to a replica in its own rack if the leader is in another.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use context::Context;
@@ -17,7 +18,7 @@ pub(super) fn preferred_replicas(context: &Context, wanted: &[FetchTarget], rack
     }
     let image = context.broker.image();
     let in_rack = image.brokers().filter(|broker| broker.rack.as_deref() == Some(rack)).map(|broker| broker.broker_id);
-    let in_rack: BTreeSet<i32> = in_rack.filter(|id| context.advertised_endpoint(*id).is_some()).collect();
+    let in_rack: BTreeSet<i32> = in_rack.filter(|id| context.advertised_endpoint(*id).is_some()).collect_set();
     if in_rack.is_empty() {
         return Vec::new();
     }

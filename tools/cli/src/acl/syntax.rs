@@ -1,5 +1,6 @@
 //! Parses and formats users, operations and resources in command-line syntax: `alice`, `produce`, `topic:orders-*`.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use toolkit::admin::acls::{CLUSTER_NAME, Operation, Pattern, Resource, ResourcePattern, WILDCARD};
@@ -36,7 +37,7 @@ impl OperationOrRole {
         let valid = resource.operations();
         let role_operations: &[Operation] = match (self, resource) {
             (OperationOrRole::Operation(operation), _) if *operation == O::ALL || valid.contains(operation) => {
-                return Ok(BTreeSet::from([*operation]));
+                return Ok(ordered::set([*operation]));
             }
             (OperationOrRole::Produce, Resource::TOPIC) => &[O::WRITE, O::DESCRIBE, O::CREATE],
             (OperationOrRole::Produce, Resource::TRANSACTIONAL_ID) => &[O::WRITE, O::DESCRIBE],
@@ -51,7 +52,7 @@ impl OperationOrRole {
                 ));
             }
         };
-        Ok(role_operations.iter().copied().collect())
+        Ok(role_operations.iter().copied().collect_set())
     }
 }
 

@@ -15,6 +15,7 @@ mod report;
 mod round_trip;
 mod tls_sasl;
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
@@ -23,10 +24,10 @@ use clap::Args;
 use client::Target;
 use client::health::LAG_THRESHOLD;
 
-use toolkit::error::Outcome;
-use toolkit::terminal_output::OutputArgs;
 use connectivity::{ReachedBroker, format_addresses};
 use report::{Finding, Report};
+use toolkit::error::Outcome;
+use toolkit::terminal_output::OutputArgs;
 
 /// The timeout multiplier for checks that send many requests.
 const LONG_TIMEOUT_FACTOR: u32 = 3;
@@ -109,7 +110,7 @@ async fn check_bootstrap(
                 // One name may stand for several brokers. With TLS, their certificates need not cover their addresses.
                 let ips = reached.addresses.iter().filter(|ip| ip.is_ipv4() == reached.peer.is_ipv4());
                 let ips = ips.filter(|ip| !reached.failed_addresses.contains(ip));
-                let ips: BTreeSet<String> = ips.map(ToString::to_string).collect();
+                let ips: BTreeSet<String> = ips.map(ToString::to_string).collect_set();
                 match ips.len() > 1 && target.security.tls.is_none() {
                     true => reachable.extend(ips),
                     false => reachable.push(address.to_owned()),

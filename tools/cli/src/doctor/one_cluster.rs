@@ -2,6 +2,7 @@
 //!
 //! The cluster ID does not show that: nodes with the same `CLUSTER_ID`, and copies of a cluster, share it.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -117,7 +118,7 @@ async fn describe(connection: &Connection) -> Option<Description> {
     if connection.version_of::<DescribeClusterRequest>() >= Some(FIRST_FENCED_BROKERS_VERSION) {
         let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
         let brokers = connection.send(&request).await.ok()?.brokers;
-        broker_ids = Some(brokers.iter().map(|broker| broker.broker_id).collect());
+        broker_ids = Some(brokers.iter().map(|broker| broker.broker_id).collect_set());
     }
     Some(Description { cluster_id, broker_ids, quorum: describe_quorum(connection).await })
 }
@@ -129,8 +130,8 @@ async fn describe_quorum(connection: &Connection) -> Option<Quorum> {
     let log = response.topics.first()?.partitions.first().filter(|log| !log.error_code.is_error())?;
     let listeners = response.nodes.iter().flat_map(|node| &node.listeners);
     Some(Quorum {
-        voters: log.current_voters.iter().map(|voter| (voter.replica_id, voter.replica_directory_id)).collect(),
-        addresses: listeners.map(|listener| (listener.host.clone(), listener.port)).collect(),
+        voters: log.current_voters.iter().map(|voter| (voter.replica_id, voter.replica_directory_id)).collect_set(),
+        addresses: listeners.map(|listener| (listener.host.clone(), listener.port)).collect_set(),
         progress: (log.leader_epoch, log.high_watermark),
     })
 }

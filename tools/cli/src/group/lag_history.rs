@@ -1,6 +1,7 @@
 //! `ottla group history`: reconstructs a group's past lag, which is not stored anywhere. Past committed offsets come
 //! from `__consumer_offsets`, and past end offsets from record timestamps.
 
+use ordered::CollectOrdered;
 use std::time::{Duration, Instant};
 
 use client::{
@@ -38,7 +39,8 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
         return Err(Failure::Input(format!("group {} has no committed offsets", args.group)));
     }
     let partitions: Vec<TopicPartition> = committed.keys().cloned().collect();
-    let current_offsets = committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect();
+    let current_offsets =
+        committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect_map();
     let now_ms = now_ms();
     let sample_times_ms: Vec<i64> = SAMPLE_MINUTES_AGO.iter().map(|minutes| now_ms - minutes * MINUTE_MS).collect();
     let mut history = CommitHistory::new(&args.group, current_offsets, sample_times_ms.clone());

@@ -5,6 +5,7 @@ mod delete;
 mod lag_history;
 mod reset;
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{
@@ -149,7 +150,7 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         .iter()
         .filter(|position| !position.available)
         .map(|position| TopicPartition::new(position.topic.as_str(), position.partition))
-        .collect();
+        .collect_set();
     let description = GroupDescription {
         complete: unavailable.is_empty(),
         group: id,
@@ -177,7 +178,7 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
 async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result<Vec<Position>, ClientError> {
     let committed = fetch_committed(cluster, group, None).await?;
     let mut owners: BTreeMap<TopicPartition, Option<&str>> =
-        committed.keys().map(|topic_partition| (topic_partition.clone(), None)).collect();
+        committed.keys().map(|topic_partition| (topic_partition.clone(), None)).collect_map();
     for member in members {
         for (topic, partitions) in &member.assigned {
             let topic_partitions = partitions.iter().map(|partition| TopicPartition::new(topic.as_str(), *partition));

@@ -1,5 +1,6 @@
 //! `ottla group reset`: resets a consumer group's committed offsets, or a share group's start offsets.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::offset_reset::{self, OffsetChange};
@@ -66,13 +67,13 @@ async fn current_offsets(
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     if is_share_group {
         let offsets = share_groups::offsets(cluster, group).await?.into_iter();
-        return Ok(offsets.filter_map(|(key, offset)| Some((key, offset.start_offset?))).collect());
+        return Ok(offsets.filter_map(|(key, offset)| Some((key, offset.start_offset?))).collect_map());
     }
     Ok(fetch_committed(cluster, group, None)
         .await?
         .into_iter()
         .map(|(key, committed)| (key, committed.offset))
-        .collect())
+        .collect_map())
 }
 
 /// Returns the changes, and a warning for each that differs from the target.
@@ -89,7 +90,7 @@ async fn plan(
         ResetTarget::Shift(count) => committed
             .iter()
             .map(|(topic_partition, offset)| (topic_partition.clone(), offset.saturating_add(count)))
-            .collect(),
+            .collect_map(),
     };
     let mut warnings = Vec::new();
     let change_for = |key: &TopicPartition| {

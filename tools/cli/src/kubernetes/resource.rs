@@ -1,5 +1,6 @@
 //! Lists KafkaTopic and KafkaUser resources, and writes their status.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use config_files::Source;
@@ -266,7 +267,7 @@ impl<Spec> Page<Spec> {
         for Item { mut metadata, spec, status } in self.items {
             // Rebuilding the map frees its node if nothing remains.
             let is_relevant = |(key, _): &(String, String)| key.contains("strimzi") || key.starts_with("ottla/");
-            metadata.annotations = metadata.annotations.into_iter().filter(is_relevant).collect();
+            metadata.annotations = metadata.annotations.into_iter().filter(is_relevant).collect_map();
             resources.push(Resource { metadata, spec: spec_text(spec), status: status.to_string() });
         }
         self.metadata

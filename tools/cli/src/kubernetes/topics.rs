@@ -3,6 +3,7 @@
 //! Records are lost only where a resource says so. A topic is deleted only with `--delete-topics`, and only by the resource that
 //! manages it. A setting that decides which records are kept is reset only if that resource used to declare it.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeSet, HashMap};
 
 use config_files::{DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
@@ -11,9 +12,9 @@ use serde_json::{Value, json};
 
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict};
+use crate::topic::apply::requests;
 use toolkit::admin::topics;
 use toolkit::error::Failure;
-use crate::topic::apply::requests;
 
 const FINALIZER: &str = "ottla/delete-topic";
 /// A resource from Strimzi has this finalizer, which nobody else removes once Strimzi is gone.
@@ -34,7 +35,7 @@ const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__share_group_state",
 pub(super) async fn reconcile(pass: &mut Pass<'_>, mut resources: Vec<Resource>) {
     // The first resource of each topic manages it. One that is being deleted comes last, so that renaming a resource keeps its
     // topic.
-    resources.sort_by_cached_key(|resource| {
+    resources.order_by_cached_key(|resource| {
         let has_no_topic = resource.status()["topicName"].is_null();
         (resource.is_deleted(), has_no_topic, resource.metadata.creation_timestamp.clone())
     });
@@ -154,7 +155,7 @@ async fn apply(
 /// Hides the differences whose removal could lose records although nobody asked for that, and returns a warning for each.
 /// `applied` lists the retention settings that this resource has declared before.
 fn keep_data(declared: &mut DeclaredTopic, existing: &mut ExistingTopic, applied: &str) -> Vec<String> {
-    let applied: BTreeSet<&str> = applied.split(',').collect();
+    let applied: BTreeSet<&str> = applied.split(',').collect_set();
     let mut warnings = Vec::new();
     existing.config.retain(|key, value| {
         let is_foreign = !declared.config.contains_key(key) && !applied.contains(key.as_str());

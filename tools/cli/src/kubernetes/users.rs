@@ -4,6 +4,7 @@
 //! resource claims any more is revoked, even if the resource was deleted while the reconciler was down. This needs no
 //! finalizer, which would block the deletion of the namespace after an uninstall.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -18,9 +19,9 @@ use super::clients_ca;
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict, log};
 use super::user_secret::UserSecret;
+use crate::user::{access, credentials};
 use toolkit::admin::scram::{self, ITERATIONS};
 use toolkit::error::Failure;
-use crate::user::{access, credentials};
 
 /// The brokers store only a hash, so a password that was changed by hand, or by a restore, is corrected only by storing it
 /// again. Each time is a write to the metadata log.
@@ -49,7 +50,7 @@ pub(super) async fn reconcile(
 ) -> Result<(), Problem> {
     let ca = clients_ca::load_or_create(pass.api, pass.args);
     let mut users = Users { ledger: Ledger::load(pass)?, reserved: reserved_names(pass).await, ca, passwords };
-    let mut unlisted: BTreeSet<String> = users.ledger.names.keys().cloned().collect();
+    let mut unlisted: BTreeSet<String> = users.ledger.names.keys().cloned().collect_set();
     resources.retain(|resource| !resource.is_deleted());
     for resource in &resources {
         unlisted.remove(&resource.metadata.name);
@@ -75,7 +76,7 @@ async fn reserved_names(pass: &Pass<'_>) -> Result<BTreeSet<String>, Problem> {
     let super_users = super_users.ok_or_else(|| Reason::KafkaError.because("cannot read the setting super.users"))?;
     let names = super_users.iter().filter_map(|principal| principal.strip_prefix("User:")).map(str::to_owned);
     let names = names.filter(|name| !pass.args.allowed_super_users.contains(name));
-    Ok(names.chain(pass.args.reserved_users.iter().cloned()).collect())
+    Ok(names.chain(pass.args.reserved_users.iter().cloned()).collect_set())
 }
 
 impl Users<'_> {
@@ -212,9 +213,10 @@ impl Ledger {
             pass.api.create(&collection, &json!({ "metadata": { "name": name } }))?;
             return Ok(Ledger { path, names: BTreeMap::new() });
         };
-        let split = |names: &Value| names.as_str().unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+        let split =
+            |names: &Value| names.as_str().unwrap_or_default().split_whitespace().map(str::to_owned).collect_set();
         let entries = found["data"].as_object().into_iter().flatten();
-        Ok(Ledger { path, names: entries.map(|(key, names)| (key.clone(), split(names))).collect() })
+        Ok(Ledger { path, names: entries.map(|(key, names)| (key.clone(), split(names))).collect_map() })
     }
 
     fn add(&mut self, pass: &Pass<'_>, resource_name: &str, name: &str) -> Result<(), Problem> {

@@ -2,6 +2,7 @@
 
 use client::Target;
 use loadgen::{RebalanceBenchmark, RebalanceResults};
+use ordered::OrderBy;
 
 use super::arguments::PerfRebalanceArgs;
 use super::topic_name;
@@ -34,7 +35,7 @@ fn format_results(results: &RebalanceResults) -> String {
         [("all members join", all_join), ("one member joins", one_joins), ("one member leaves", one_leaves)]
     {
         let mut sorted = times.clone();
-        sorted.sort_by(f64::total_cmp);
+        sorted.order_by(f64::total_cmp);
         let at = |index: usize| sorted.get(index).map(|ms| format!("{ms:.1}")).unwrap_or_default();
         let (middle, last) = (sorted.len() / 2, sorted.len().saturating_sub(1));
         table.row([label.into(), sorted.len().to_string(), at(middle), at(0), at(last)]);

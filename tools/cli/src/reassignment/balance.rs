@@ -3,6 +3,7 @@
 use clap::Args;
 use client::Cluster;
 use client::health::size;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use replica_planner::{Partition, check_disk_space};
 
@@ -10,10 +11,10 @@ use super::progress::{self, Progress};
 use super::report::Report;
 use super::snapshot::Snapshot;
 use super::{WaitArgs, require_sizes, start, submit, topic_partition};
+use crate::quorum_loss::warn_if_stale;
 use toolkit::admin::configs::{self, ResourceType};
 use toolkit::admin::elections::{self, ElectionType};
 use toolkit::error::{Failure, Outcome};
-use crate::quorum_loss::warn_if_stale;
 use toolkit::terminal_output::{OutputArgs, commas, print_as};
 use toolkit::value_parsers::size_bytes;
 
@@ -78,7 +79,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
         snapshot = progress::wait(cluster, |_| true, args.wait).await?;
     }
     require_sizes(&snapshot)?;
-    let moves = replica_planner::balance(&snapshot.layout, &args.drain.iter().copied().collect())?;
+    let moves = replica_planner::balance(&snapshot.layout, &args.drain.iter().copied().collect_set())?;
     let rate = args.throttle.or(throttle(cluster, &snapshot).await).filter(|rate| *rate > 0);
     let report = Report::new(&snapshot.layout, &moves, rate);
     print_as(args.output, &report, Report::to_text)?;
@@ -131,7 +132,7 @@ async fn require_all_topics(cluster: &Cluster, snapshot: &Snapshot) -> Outcome {
 
 async fn cancel(cluster: &Cluster, snapshot: &Snapshot) -> Outcome {
     let ongoing = snapshot.layout.partitions.iter().filter(|partition| partition.is_reassigning);
-    let requests = ongoing.map(|partition| (topic_partition(partition), None)).collect();
+    let requests = ongoing.map(|partition| (topic_partition(partition), None)).collect_map();
     let count = submit(cluster, &requests).await?;
     eprintln!("cancelled {count} reassignment{}", if count == 1 { "" } else { "s" });
     Ok(())

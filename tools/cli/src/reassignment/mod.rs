@@ -11,6 +11,7 @@ pub(crate) mod replication_factor;
 mod report;
 mod snapshot;
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{Cluster, TopicPartition};
@@ -18,9 +19,9 @@ use protocol::ErrorCode;
 use replica_planner::{Move, Partition, PlanError};
 
 use self::snapshot::Snapshot;
+pub(crate) use progress::WaitArgs;
 use toolkit::admin::reassignments;
 use toolkit::error::{Failure, Outcome};
-pub(crate) use progress::WaitArgs;
 
 /// The planned replicas of the partitions that move.
 type Targets = BTreeMap<TopicPartition, Vec<i32>>;
@@ -43,8 +44,9 @@ fn require_sizes(snapshot: &Snapshot) -> Outcome {
 /// Submits the moves to the controller.
 async fn start(cluster: &Cluster, moves: &[Move<'_>]) -> Result<Targets, Failure> {
     let targets: Targets =
-        moves.iter().map(|planned| (topic_partition(planned.partition), planned.replicas.clone())).collect();
-    let requests = targets.iter().map(|(partition, replicas)| (partition.clone(), Some(replicas.clone()))).collect();
+        moves.iter().map(|planned| (topic_partition(planned.partition), planned.replicas.clone())).collect_map();
+    let requests =
+        targets.iter().map(|(partition, replicas)| (partition.clone(), Some(replicas.clone()))).collect_map();
     submit(cluster, &requests).await.map(|_| targets)
 }
 

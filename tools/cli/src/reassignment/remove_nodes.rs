@@ -3,6 +3,7 @@
 //! The cluster does the work, so a removal continues if this command is interrupted. The command checks beforehand that
 //! the replicas can move, and then reports the progress.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -52,7 +53,7 @@ fn id_range(text: &str) -> Result<RangeInclusive<i32>, String> {
 }
 
 pub(crate) async fn run(cluster: &Cluster, args: &RemoveArgs) -> Outcome {
-    let mut ids: BTreeSet<i32> = args.nodes.iter().cloned().flatten().collect();
+    let mut ids: BTreeSet<i32> = args.nodes.iter().cloned().flatten().collect_set();
     let nodes = send(cluster, &RemoveNodesRequest::default()).await.map_err(explain_unsupported)?;
     if args.if_present {
         ids.retain(|id| nodes.iter().any(|node| node.node_id == *id && (node.is_being_removed || !args.cancel)));

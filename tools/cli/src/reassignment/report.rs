@@ -1,5 +1,6 @@
 //! Summarizes a balancing plan for printing.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::health::{duration, size};
@@ -73,7 +74,7 @@ impl Report {
         let registered = layout.brokers.iter();
         let mut brokers: BTreeMap<i32, BrokerChange> = registered
             .map(|(id, broker)| (*id, BrokerChange { rack: broker.rack.clone(), ..BrokerChange::default() }))
-            .collect();
+            .collect_map();
         for partition in &layout.partitions {
             for (position, id) in partition.replicas.iter().enumerate() {
                 let broker = brokers.entry(*id).or_default();
@@ -100,7 +101,7 @@ impl Report {
             report.moves.push(PartitionMove { topic, partition: partition.index, from, to, copy_bytes });
             report.copy_bytes += copy_bytes;
         }
-        report.moves.sort_by_key(|planned| std::cmp::Reverse(planned.copy_bytes));
+        report.moves.order_by_key(|planned| std::cmp::Reverse(planned.copy_bytes));
         let busiest_bytes = brokers.values().map(|broker| broker.received_bytes.max(broker.sent_bytes)).max();
         report.estimated_seconds =
             busiest_bytes.zip(throttle_bytes_per_second).map(|(bytes, rate)| bytes.div_ceil(rate));

@@ -1,5 +1,6 @@
 //! Reads the brokers, the replica assignment and the replicas' sizes from a cluster.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -57,7 +58,7 @@ impl Snapshot {
                 });
             }
         }
-        snapshot.layout.partitions.sort_by_key(topic_partition);
+        snapshot.layout.partitions.order_by_key(topic_partition);
         Ok(snapshot)
     }
 
@@ -87,7 +88,7 @@ impl Snapshot {
     /// Returns the topics that brokers store but that the metadata did not list: the user may not describe them, or they
     /// were just deleted.
     pub(super) fn unlisted_topics(&self) -> BTreeSet<&str> {
-        let listed: BTreeSet<&str> = self.layout.partitions.iter().map(|partition| &*partition.topic).collect();
-        self.replica_bytes.keys().map(|key| &*key.topic).filter(|topic| !listed.contains(topic)).collect()
+        let listed: BTreeSet<&str> = self.layout.partitions.iter().map(|partition| &*partition.topic).collect_set();
+        self.replica_bytes.keys().map(|key| &*key.topic).filter(|topic| !listed.contains(topic)).collect_set()
     }
 }

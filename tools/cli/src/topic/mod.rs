@@ -2,6 +2,7 @@
 
 pub(crate) mod apply;
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::IsTerminal;
@@ -15,12 +16,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use self::apply::TopicApplyArgs;
+use crate::quorum_loss::warn_if_stale;
+use crate::reassignment::{self, WaitArgs};
 use toolkit::admin::configs::{self, ResourceType};
 use toolkit::admin::topics::{self, BROKER_DEFAULT};
 use toolkit::admin::{delete_records, partial_queries};
 use toolkit::error::{Outcome, add_failure};
-use crate::quorum_loss::warn_if_stale;
-use crate::reassignment::{self, WaitArgs};
 use toolkit::table::Table;
 use toolkit::terminal_output::{Format, OutputArgs, Results, commas, or_empty, print_as, print_result, print_text};
 use toolkit::value_parsers::config_entry;
@@ -246,7 +247,7 @@ async fn list(cluster: &Cluster, args: &TopicListArgs) -> Outcome {
             });
         }
     }
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
+    topics.order_by(|a, b| a.name.cmp(&b.name));
     // Scripts expect three columns, so piped output has the STATUS column only on request.
     let has_status = args.status || std::io::stdout().is_terminal();
     print_as(args.output, &topics, |topics| {
@@ -259,7 +260,7 @@ async fn list(cluster: &Cluster, args: &TopicListArgs) -> Outcome {
         table.to_string()
     })?;
     if !has_status {
-        topics.sort_by_key(|topic| (topic.internal, topic.offline_partitions == 0));
+        topics.order_by_key(|topic| (topic.internal, topic.offline_partitions == 0));
         let mut problems = topics.iter().filter_map(|topic| Some((topic, topic.problem()?)));
         for (topic, problem) in problems.by_ref().take(WARNINGS_MAX) {
             eprintln!("ottla: warning: topic {}: {problem} of {} partitions", topic.name, topic.partitions);
@@ -357,7 +358,7 @@ async fn elrs(cluster: &Cluster, name: &str) -> Result<BTreeMap<i32, Vec<i32>>, 
     let partitions = topics.into_iter().flat_map(|topic| topic.partitions);
     Ok(partitions
         .filter_map(|partition| Some((partition.partition_index, partition.eligible_leader_replicas?)))
-        .collect())
+        .collect_map())
 }
 
 fn format_description(topic: &DescribedTopic) -> String {
@@ -414,11 +415,7 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
         // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
         if !changes.is_empty() {
             configs::alter(cluster, ResourceType::Topic, name, changes.clone(), false).await?;
-            report(
-                "configs",
-                json!(BTreeMap::from_iter(changes)),
-                format!("updated the configuration of topic {name}"),
-            )?;
+            report("configs", json!(ordered::map(changes)), format!("updated the configuration of topic {name}"))?;
         }
         if let Some(partitions) = args.partitions {
             topics::add_partitions(cluster, name, partitions, None, false).await?;
@@ -446,7 +443,7 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
     let before = partitions
         .into_iter()
         .map(|topic_partition| (topic_partition, args.before.unwrap_or(delete_records::ALL)))
-        .collect();
+        .collect_map();
     let (mut outcome, mut results) = (Ok(()), Results::new(args.output));
     let deletion = delete_records::delete(cluster, Some(topic), before).await;
     if let Some(error) = deletion.connection_error {

@@ -32,7 +32,7 @@ pub(crate) async fn set_acls(
     changes: &mut Vec<String>,
 ) -> Outcome {
     let connection = &*cluster.any().await?;
-    let existing = BTreeSet::from_iter(acls::of_principal(connection, &format!("User:{name}")).await?);
+    let existing = ordered::set(acls::of_principal(connection, &format!("User:{name}")).await?);
     let new: Vec<AclBinding> = desired.difference(&existing).cloned().collect();
     let old: Vec<AclBinding> = existing.difference(desired).cloned().collect();
     changes.extend(new.iter().map(|acl| format!("add ACL: {}", crate::acl::format_acl(acl))));

@@ -3,6 +3,7 @@
 mod quotas;
 mod scram_credentials;
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
@@ -370,7 +371,7 @@ async fn exists(cluster: &Cluster, resource_type: ResourceType, name: &str) -> R
 /// Returns the IDs of the groups that exist or have dynamic configs.
 async fn group_ids(cluster: &Cluster) -> Result<BTreeSet<String>, Failure> {
     let existing = groups::list(cluster).await?.into_iter().map(|group| group.group_id);
-    Ok(existing.chain(configs::list(cluster, ResourceType::Group).await?).collect())
+    Ok(existing.chain(configs::list(cluster, ResourceType::Group).await?).collect_set())
 }
 
 #[cfg(test)]

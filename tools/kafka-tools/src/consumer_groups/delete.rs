@@ -1,6 +1,7 @@
 //! `kafka-consumer-groups --delete` and `--delete-offsets`.
 
 use client::Cluster;
+use ordered::OrderBy;
 use protocol::ErrorCode;
 use security::escape;
 
@@ -29,11 +30,7 @@ pub(super) async fn groups(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
 }
 
 /// Prints the deleted groups of a type, and the others with the reason why they were not deleted.
-pub(crate) fn print_deletions(
-    group_type: &str,
-    deleted: &[String],
-    failed: &[(String, String)],
-) -> Outcome {
+pub(crate) fn print_deletions(group_type: &str, deleted: &[String], failed: &[(String, String)]) -> Outcome {
     let names: Vec<String> = deleted.iter().map(|id| format!("'{id}'")).collect();
     let names = names.join(", ");
     if failed.is_empty() {
@@ -107,7 +104,7 @@ pub(crate) async fn delete_topic_offsets(cluster: &Cluster, id: &str, topics: Ve
         Some(code) => print_group_error(&format!("Encountered some unknown error: {code}"))?,
     }
     // Like Kafka's tool, sort by the topic name concatenated with the partition number.
-    rows.sort_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
+    rows.order_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
     let status =
         |message: &Option<_>| message.as_ref().map_or("Successful".into(), |message| format!("Error: {message}"));
     print_text(&paragraph(&[

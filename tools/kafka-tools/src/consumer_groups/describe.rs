@@ -1,5 +1,6 @@
 //! `kafka-consumer-groups --describe`.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +73,7 @@ async fn format_offsets(cluster: &Cluster, group: &Group, verbose: bool) -> Resu
         .flat_map(|member| sorted_partitions(member).map(move |topic_partition| (topic_partition, member)))
         .collect();
     let assigned_partitions: BTreeSet<&TopicPartition> =
-        assigned.iter().map(|(topic_partition, _)| topic_partition).collect();
+        assigned.iter().map(|(topic_partition, _)| topic_partition).collect_set();
     // Assigned partitions come first, then unassigned ones. A member without partitions has no row.
     let mut rows: Vec<Row<'_>> =
         assigned.iter().map(|(topic_partition, member)| Row { topic_partition, member: Some(member) }).collect();
@@ -93,7 +94,7 @@ async fn format_offsets(cluster: &Cluster, group: &Group, verbose: bool) -> Resu
 /// Returns the members in descending order of partition count.
 fn members_by_partition_count(group: &Group) -> Vec<&Member> {
     let mut members: Vec<&Member> = group.members.iter().collect();
-    members.sort_by_key(|member| Reverse(count(&member.assigned)));
+    members.order_by_key(|member| Reverse(count(&member.assigned)));
     members
 }
 
@@ -104,7 +105,7 @@ fn count(assigned: &Assignment) -> usize {
 /// Returns the member's partitions, sorted by topic and partition.
 fn sorted_partitions(member: &Member) -> impl Iterator<Item = TopicPartition> + use<> {
     let mut sorted_partitions: Vec<TopicPartition> = member.partitions().collect();
-    sorted_partitions.sort();
+    sorted_partitions.order();
     sorted_partitions.into_iter()
 }
 
@@ -148,7 +149,7 @@ pub(crate) fn format_assignment(assigned: &Assignment) -> Option<String> {
         format!("{topic}:{}", commas(&partitions))
     };
     let mut topics: Vec<String> = assigned.iter().filter(|(_, partitions)| !partitions.is_empty()).map(topic).collect();
-    topics.sort_unstable();
+    topics.order();
     (!topics.is_empty()).then(|| topics.join(";"))
 }
 

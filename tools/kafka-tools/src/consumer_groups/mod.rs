@@ -7,6 +7,7 @@ mod reset;
 mod reset_file;
 
 use client::Cluster;
+use ordered::OrderBy;
 
 pub(super) use self::delete::{delete_topic_offsets, print_deletions};
 pub(super) use self::describe::{coordinator_label, format_assignment};
@@ -168,7 +169,7 @@ async fn selected_groups(cluster: &Cluster, parsed: &ParsedArgs) -> Result<Vec<S
         return Ok(all.into_iter().filter(groups::is_consumer_group).map(|group| group.group_id).collect());
     }
     let mut names: Vec<String> = parsed.values("group").map(str::to_owned).collect();
-    names.sort();
+    names.order();
     names.dedup();
     Ok(names)
 }

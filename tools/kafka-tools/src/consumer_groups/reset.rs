@@ -1,5 +1,6 @@
 //! `kafka-consumer-groups --reset-offsets`.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::offset_reset::{OffsetChange, Plan};
@@ -92,10 +93,7 @@ pub(crate) fn plan_cells(plans: &BTreeMap<String, Plan>) -> [Vec<String>; 4] {
 
 /// Reads the `--from-file` CSV file. An invalid file makes this tool exit with 1, although Kafka's tool exits with 0
 /// after most errors, so that a script does not continue as if the offsets had been reset.
-pub(crate) fn read_file(
-    path: &str,
-    only_group: Option<&str>,
-) -> Result<BTreeMap<String, Plan>, Failure> {
+pub(crate) fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
     let read = read_text(path).map_err(|failure| failure.to_string());
     let read = read.and_then(|text| reset_file::read(&text, only_group).map_err(|cause| format!("{path}: {cause}")));
     read.or_else(|cause| {
@@ -105,11 +103,7 @@ pub(crate) fn read_file(
 }
 
 /// Validates a group's plan from the file against the cluster.
-pub(crate) async fn validate_plan(
-    cluster: &Cluster,
-    plan: Option<Plan>,
-    id: &str,
-) -> Result<Plan, Failure> {
+pub(crate) async fn validate_plan(cluster: &Cluster, plan: Option<Plan>, id: &str) -> Result<Plan, Failure> {
     let Some(plan) = plan else {
         return print_group_error(&format!("No reset plan for group {id} found.")).map(|()| Plan::new());
     };
@@ -139,7 +133,7 @@ pub(crate) async fn plan_reset(
     if let Some(offset) = parsed.number::<i64>("to-offset")? {
         return clamp_to_log_range(
             cluster,
-            partitions.into_iter().map(|topic_partition| (topic_partition, offset)).collect(),
+            partitions.into_iter().map(|topic_partition| (topic_partition, offset)).collect_map(),
         )
         .await;
     }
@@ -151,7 +145,7 @@ pub(crate) async fn plan_reset(
                 "Cannot shift offset for partition {topic_partition} since there is no current committed offset"
             ))),
         };
-        return clamp_to_log_range(cluster, partitions.into_iter().map(shifted).collect::<Result<_, _>>()?).await;
+        return clamp_to_log_range(cluster, partitions.into_iter().map(shifted).try_collect_map()?).await;
     }
     // The remaining scenario is `--to-current`.
     let committed = fetch_committed(cluster, id, None).await?;

@@ -1,5 +1,6 @@
 //! The part of a plan that moves replicas between the log directories of a broker.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -33,10 +34,10 @@ impl ReplicaDirs {
         cluster: &Cluster,
         replicas: &BTreeMap<TopicPartition, Vec<i32>>,
     ) -> Result<ReplicaDirs, Failure> {
-        let topics: BTreeSet<String> = replicas.keys().map(|partition| partition.topic.to_string()).collect();
+        let topics: BTreeSet<String> = replicas.keys().map(|partition| partition.topic.to_string()).collect_set();
         let topics: Vec<String> = topics.into_iter().collect();
         let mut found = ReplicaDirs::default();
-        for broker in replicas.values().flatten().copied().collect::<BTreeSet<i32>>() {
+        for broker in replicas.values().flatten().copied().collect_set() {
             let dirs = nodes::log_dirs_if_reachable(cluster, broker, Some(&topics)).await.map_err(to_java_failure)?;
             for dir in dirs.unwrap_or_default() {
                 for (topic, replica) in
@@ -59,13 +60,13 @@ impl ReplicaDirs {
         let named = planned.iter().filter(|planned| !planned.log_dirs.is_empty());
         let replicas =
             named.map(|planned| (planned.topic_partition.clone(), planned.log_dirs.keys().copied().collect()));
-        ReplicaDirs::query(cluster, &replicas.collect()).await
+        ReplicaDirs::query(cluster, &replicas.collect_map()).await
     }
 
     /// The current directory of each replica that the plan names a directory for and that is moving.
     pub(super) fn moving(&self, planned: &[PartitionAssignment]) -> LogDirs {
         let moving = planned_dirs(planned).into_keys().filter(|replica| self.future.contains_key(replica));
-        moving.filter_map(|replica| self.current.get(&replica).map(|dir| (replica, dir.clone()))).collect()
+        moving.filter_map(|replica| self.current.get(&replica).map(|dir| (replica, dir.clone()))).collect_map()
     }
 }
 
@@ -74,7 +75,7 @@ pub(super) fn planned_dirs(planned: &[PartitionAssignment]) -> LogDirs {
     let dirs = planned.iter().flat_map(|planned| {
         planned.log_dirs.iter().map(|(broker, dir)| ((planned.topic_partition.clone(), *broker), dir.clone()))
     });
-    dirs.collect()
+    dirs.collect_map()
 }
 
 /// Starts the moves. Until `--timeout`, retries those whose replica a reassignment has yet to create.

@@ -1,5 +1,6 @@
 //! `kafka-reassign-partitions --execute` and `--cancel`.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, TopicPartition};
@@ -42,8 +43,9 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     }
     let cluster = connect(parsed).await?;
     let mut current =
-        current_replicas(&cluster, &planned.iter().map(|planned| &*planned.topic_partition.topic).collect()).await?;
-    let partitions: BTreeSet<&TopicPartition> = planned.iter().map(|planned| &planned.topic_partition).collect();
+        current_replicas(&cluster, &planned.iter().map(|planned| &*planned.topic_partition.topic).collect_set())
+            .await?;
+    let partitions: BTreeSet<&TopicPartition> = planned.iter().map(|planned| &planned.topic_partition).collect_set();
     if let Some(unknown) = partitions.iter().find(|partition| !current.contains_key(partition)) {
         let text = format!("Unable to find partition: {unknown}");
         return Err(java_exception_failure(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, text));
@@ -65,7 +67,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         throttles::set_for_log_dirs(&cluster, limit, &planned).await?;
     }
     let moves =
-        planned.iter().map(|planned| (planned.topic_partition.clone(), Some(planned.replicas.clone()))).collect();
+        planned.iter().map(|planned| (planned.topic_partition.clone(), Some(planned.replicas.clone()))).collect_map();
     let allow_factor_change = !parsed.has("disallow-replication-factor-change");
     let outcomes =
         reassignments::alter(endpoint.connection(), &moves, allow_factor_change).await.map_err(to_java_failure)?;
@@ -102,7 +104,7 @@ pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
         print_text("None of the specified partition reassignments are active.\n")?;
     } else {
         let plural = if ongoing.len() == 1 { "" } else { "s" };
-        let cancelled = ongoing.keys().map(|partition| (partition.clone(), None)).collect();
+        let cancelled = ongoing.keys().map(|partition| (partition.clone(), None)).collect_map();
         let outcomes = reassignments::alter(endpoint.connection(), &cancelled, true).await.map_err(to_java_failure)?;
         require_all_succeeded(&outcomes, &format!("Error cancelling partition reassignment{plural} for:"))?;
         print_text(&format!(

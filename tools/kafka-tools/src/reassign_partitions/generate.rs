@@ -1,5 +1,6 @@
 //! `kafka-reassign-partitions --generate`: proposes a plan that spreads partitions over the given brokers.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
@@ -24,7 +25,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let broker_ids = brokers(parsed.required("broker-list")?)?;
     let topics = plan::read_topics(&read_text(parsed.required("topics-to-move-json-file")?)?)?;
     let cluster = connect(parsed).await?;
-    let current = current_replicas(&cluster, &topics.iter().map(String::as_str).collect()).await?;
+    let current = current_replicas(&cluster, &topics.iter().map(String::as_str).collect_set()).await?;
     let mut available_brokers = nodes::describe(&cluster).await?.brokers;
     available_brokers.retain(|broker| broker_ids.contains(&broker.broker_id));
     let is_rack_aware = !parsed.has("disable-rack-aware");
@@ -62,7 +63,7 @@ fn alternate_racks<'a>(brokers: &[Candidate<'a>]) -> Vec<Candidate<'a>> {
     let earlier_in_rack =
         |index: usize| brokers[..index].iter().filter(|other| other.rack == brokers[index].rack).count();
     let mut order: Vec<usize> = (0..brokers.len()).collect();
-    order.sort_by_key(|index| (earlier_in_rack(*index), brokers[*index].rack));
+    order.order_by_key(|index| (earlier_in_rack(*index), brokers[*index].rack));
     order.into_iter().map(|index| brokers[index]).collect()
 }
 
@@ -94,7 +95,7 @@ fn assign_round_robin(
         }
         Ok((partition.clone(), chosen.iter().map(|broker| broker.id).collect()))
     });
-    assignments.collect()
+    assignments.try_collect_map()
 }
 
 #[cfg(test)]

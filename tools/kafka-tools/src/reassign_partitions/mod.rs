@@ -7,6 +7,7 @@ mod plan;
 mod throttles;
 mod verify;
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, Cluster, TopicPartition};
@@ -181,7 +182,7 @@ fn java_exception_failure(code: ErrorCode, message: String) -> Failure {
 /// Removes the replication throttles from all brokers and from the topics in the plan.
 async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssignment]) -> Outcome {
     let mut brokers: BTreeSet<i32> =
-        nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
+        nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect_set();
     let running = brokers.clone();
     brokers.extend(assignments.iter().flat_map(|assignment| &assignment.replicas));
     let plural = |count: usize| if count == 1 { "" } else { "s" };

@@ -1,13 +1,14 @@
 //! Reads, validates and writes reassignment plans in JSON.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::TopicPartition;
 use serde::{Deserialize, Serialize};
 
 use super::super::joined;
-use toolkit::error::{Failure, Outcome};
 use crate::json_key_check;
+use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::commas;
 
 /// A log directory for each replica, by partition and broker ID.
@@ -86,7 +87,7 @@ pub(super) fn read(text: &str) -> Result<Vec<PartitionAssignment>, Failure> {
             )));
         }
         let chosen = replicas.iter().copied().zip(log_dirs).filter(|(_, dir)| dir != ANY_LOG_DIR);
-        Ok(PartitionAssignment { topic_partition, log_dirs: chosen.collect(), replicas })
+        Ok(PartitionAssignment { topic_partition, log_dirs: chosen.collect_map(), replicas })
     };
     plan.partitions.into_iter().map(planned).collect()
 }

@@ -1,5 +1,6 @@
 //! `--throttle`: limits the bandwidth of reassignments so that other traffic is not starved.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Cluster, TopicPartition};
@@ -40,7 +41,7 @@ pub(super) async fn set(
         .flat_map(|replica_move| replica_move.sources.iter().chain(&replica_move.destinations))
         .copied()
         .filter(|broker| cluster.broker_ids().contains(broker))
-        .collect();
+        .collect_set();
     for broker in brokers {
         let changes = [LEADER_RATE_KEY, FOLLOWER_RATE_KEY].map(|key| (key.into(), Some(bytes_per_second.to_string())));
         let changed = configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes.into(), false).await;
@@ -55,7 +56,7 @@ pub(super) async fn set_for_log_dirs(
     bytes_per_second: i64,
     planned: &[PartitionAssignment],
 ) -> Outcome {
-    let brokers: BTreeSet<i32> = planned.iter().flat_map(|planned| planned.log_dirs.keys()).copied().collect();
+    let brokers: BTreeSet<i32> = planned.iter().flat_map(|planned| planned.log_dirs.keys()).copied().collect_set();
     for broker in brokers {
         let changes = vec![(LOG_DIR_RATE_KEY.into(), Some(bytes_per_second.to_string()))];
         configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes, false)
@@ -71,15 +72,17 @@ fn moves(
     ongoing: &BTreeMap<TopicPartition, OngoingPartitionReassignment>,
 ) -> Moves {
     let in_progress = |(topic_partition, reassignment): (&TopicPartition, &OngoingPartitionReassignment)| {
-        let destinations: BTreeSet<i32> = reassignment.adding_replicas.iter().copied().collect();
-        let sources = reassignment.replicas.iter().copied().filter(|replica| !destinations.contains(replica)).collect();
+        let destinations: BTreeSet<i32> = reassignment.adding_replicas.iter().copied().collect_set();
+        let sources =
+            reassignment.replicas.iter().copied().filter(|replica| !destinations.contains(replica)).collect_set();
         (topic_partition.clone(), ReplicaMove { sources, destinations })
     };
-    let mut moves: Moves = ongoing.iter().map(in_progress).collect();
+    let mut moves: Moves = ongoing.iter().map(in_progress).collect_map();
     for PartitionAssignment { topic_partition, replicas, .. } in planned {
         let known = moves.get(topic_partition).map(|known| known.sources.clone());
-        let sources = known.unwrap_or_else(|| current.get(topic_partition).into_iter().flatten().copied().collect());
-        let destinations = replicas.iter().copied().filter(|replica| !sources.contains(replica)).collect();
+        let sources =
+            known.unwrap_or_else(|| current.get(topic_partition).into_iter().flatten().copied().collect_set());
+        let destinations = replicas.iter().copied().filter(|replica| !sources.contains(replica)).collect_set();
         moves.insert(topic_partition.clone(), ReplicaMove { sources, destinations });
     }
     moves
@@ -96,7 +99,7 @@ fn replicas(moves: &Moves) -> BTreeMap<String, [String; 2]> {
         followers.extend(destinations.iter().map(entry));
     }
     let joined = |names: BTreeSet<String>| names.into_iter().collect::<Vec<_>>().join(",");
-    topics.into_iter().map(|(topic, replica_sets)| (topic, replica_sets.map(joined))).collect()
+    topics.into_iter().map(|(topic, replica_sets)| (topic, replica_sets.map(joined))).collect_map()
 }
 
 #[cfg(test)]

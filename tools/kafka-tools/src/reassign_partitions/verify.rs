@@ -1,6 +1,7 @@
 //! `kafka-reassign-partitions --verify`: reports progress, and removes the throttles when the reassignment is
 //! complete.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
@@ -38,7 +39,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         }
     }
     let in_file_order = planned.clone();
-    planned.sort_by(|a, b| a.topic_partition.cmp(&b.topic_partition));
+    planned.order_by(|a, b| a.topic_partition.cmp(&b.topic_partition));
     print_text("Status of partition reassignment:\n")?;
     for planned in &planned {
         let actual = current.get(&planned.topic_partition).map(Vec::as_slice).unwrap_or_default();

@@ -1,5 +1,6 @@
 //! `kafka-share-groups --delete`, `--delete-offsets` and `--reset-offsets`.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, TopicPartition};
@@ -44,11 +45,11 @@ pub(super) async fn delete_offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Ou
         Ok(results) => {
             let status =
                 |result: Result<(), _>| result.map_or_else(|error| error_status(&error), |()| "Successful".into());
-            results.into_iter().map(|(topic, result)| (topic, status(result))).collect()
+            results.into_iter().map(|(topic, result)| (topic, status(result))).collect_map()
         }
         Err(error) if error.code().is_some() => {
             print_group_error(&error.kafka_message())?;
-            parsed.values("topic").map(|topic| (topic.to_owned(), error_status(&error))).collect()
+            parsed.values("topic").map(|topic| (topic.to_owned(), error_status(&error))).collect_map()
         }
         Err(error) => return Err(error.into()),
     };
@@ -75,5 +76,5 @@ pub(super) async fn reset_offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Out
     if parsed.has("execute") && !plan.is_empty() {
         share_groups::reset(cluster, id, &plan).await?;
     }
-    print_text(&reset_table(&BTreeMap::from([(id.to_owned(), plan)])))
+    print_text(&reset_table(&ordered::map([(id.to_owned(), plan)])))
 }

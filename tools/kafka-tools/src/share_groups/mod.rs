@@ -4,6 +4,7 @@ mod change;
 mod show;
 
 use client::{ClientError, Cluster};
+use ordered::CollectOrdered;
 use protocol::messages::list_groups::ListedGroup;
 
 use super::consumer_groups::print_group_error;
@@ -118,6 +119,6 @@ async fn selected_groups(cluster: &Cluster, parsed: &ParsedArgs) -> Result<Vec<S
     if parsed.has("all-groups") {
         return Ok(all_groups(cluster).await?.into_iter().map(|group| group.group_id).collect());
     }
-    let names: std::collections::BTreeSet<&str> = parsed.values("group").collect();
+    let names: std::collections::BTreeSet<&str> = parsed.values("group").collect_set();
     Ok(names.into_iter().map(str::to_owned).collect())
 }

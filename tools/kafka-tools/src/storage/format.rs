@@ -1,15 +1,16 @@
 //! `kafka-storage format`: writes each directory's node and cluster identity as the broker's first start would, but
 //! with a given cluster ID.
 
+use ordered::OrderBy;
 use std::path::Path;
 
 use protocol::Uuid;
 use raft::{InitialQuorum, OsDisk, QuorumConfig};
 
 use super::{BrokerConfig, MetaProperties, required_flag, scram};
-use toolkit::error::{Failure, Outcome};
 use crate::flags::ParsedArgs;
 use crate::release_features::{self, FEATURES, LATEST_STABLE_LEVEL, METADATA_VERSION};
+use toolkit::error::{Failure, Outcome};
 use toolkit::local_broker_config::BrokerSettingsLoader;
 use toolkit::terminal_output::print_text;
 
@@ -229,7 +230,7 @@ fn release(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
             continue;
         }
         let mut known: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();
-        known.sort_unstable();
+        known.order();
         let unsupported =
             || Failure::Input(format!("Unsupported feature: {name}. Supported features are: {}", known.join(", ")));
         FEATURES.iter().find(|feature| feature.name == name).ok_or_else(unsupported)?.check(wanted)?;

@@ -4,6 +4,7 @@
 mod format;
 mod scram;
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -107,7 +108,7 @@ impl BrokerConfig {
     fn dirs(&self) -> Vec<PathBuf> {
         let mut dirs = self.data_dirs();
         dirs.extend(self.metadata_dir());
-        dirs.sort();
+        dirs.order();
         dirs.dedup();
         dirs
     }

@@ -1,5 +1,6 @@
 //! `kafka-streams-groups --delete`, `--reset-offsets` and `--delete-offsets`.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::offset_reset::Plan;
@@ -72,7 +73,8 @@ pub(super) async fn delete_groups(cluster: &Cluster, parsed: &ParsedArgs) -> Out
 /// are named after the application are ever deleted.
 fn topics_to_delete(parsed: &ParsedArgs, group: &StreamsGroup) -> Result<BTreeSet<String>, Failure> {
     let id = &group.described.group_id;
-    let sources: BTreeSet<&String> = group.subtopologies().flat_map(|subtopology| &subtopology.source_topics).collect();
+    let sources: BTreeSet<&String> =
+        group.subtopologies().flat_map(|subtopology| &subtopology.source_topics).collect_set();
     let declared = group.subtopologies().flat_map(|subtopology| {
         subtopology.repartition_source_topics.iter().chain(&subtopology.state_changelog_topics)
     });
@@ -90,7 +92,7 @@ fn topics_to_delete(parsed: &ParsedArgs, group: &StreamsGroup) -> Result<BTreeSe
         }
         return Ok(internal);
     }
-    let named: BTreeSet<String> = parsed.values("delete-internal-topic").map(str::to_owned).collect();
+    let named: BTreeSet<String> = parsed.values("delete-internal-topic").map(str::to_owned).collect_set();
     match named.difference(&internal).next() {
         Some(name) => {
             Err(Failure::Input(format!("{name} is not an internal topic of group {id}; delete it with kafka-topics")))
@@ -162,7 +164,7 @@ async fn partitions_to_reset(cluster: &Cluster, parsed: &ParsedArgs, id: &str) -
 async fn committed_sources(cluster: &Cluster, id: &str) -> Result<Vec<TopicPartition>, ClientError> {
     let group = streams_groups::describe(cluster, id).await?;
     let sources: BTreeSet<&str> =
-        group.subtopologies().flat_map(|subtopology| &subtopology.source_topics).map(String::as_str).collect();
+        group.subtopologies().flat_map(|subtopology| &subtopology.source_topics).map(String::as_str).collect_set();
     Ok(fetch_committed(cluster, id, None).await?.into_keys().filter(|key| sources.contains(&*key.topic)).collect())
 }
 

@@ -3,6 +3,7 @@
 mod change;
 mod show;
 
+use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use client::{ClientError, Cluster};
@@ -160,7 +161,7 @@ async fn all_groups(cluster: &Cluster) -> Result<Vec<ListedGroup>, ClientError> 
 /// Returns the groups selected by `--group` or `--all-groups`.
 async fn selected_groups(cluster: &Cluster, parsed: &ParsedArgs) -> Result<BTreeSet<String>, ClientError> {
     Ok(match parsed.has("all-groups") {
-        true => all_groups(cluster).await?.into_iter().map(|group| group.group_id).collect(),
-        false => parsed.values("group").map(str::to_owned).collect(),
+        true => all_groups(cluster).await?.into_iter().map(|group| group.group_id).collect_set(),
+        false => parsed.values("group").map(str::to_owned).collect_set(),
     })
 }

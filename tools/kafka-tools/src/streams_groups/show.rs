@@ -1,6 +1,7 @@
 //! `kafka-streams-groups --list` and `--describe`.
 
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
+use ordered::OrderBy;
 use protocol::messages::streams_group_describe::{Assignment, DescribedGroup, Member};
 use security::escape;
 
@@ -118,7 +119,7 @@ fn format_tasks(assignment: &Assignment, prefix: &str) -> String {
 /// A partition without a committed offset lags by all its records.
 async fn offset_columns(cluster: &Cluster, group: &Group, verbose: bool) -> Result<Vec<Column>, ClientError> {
     let mut partitions: Vec<TopicPartition> = group.members.iter().flat_map(|member| member.partitions()).collect();
-    partitions.sort();
+    partitions.order();
     let committed = fetch_committed(cluster, &group.id, None).await?;
     let starts = list_offsets(cluster, &partitions, StartOffset::Earliest).await?;
     let ends = list_offsets(cluster, &partitions, StartOffset::Latest).await?;

@@ -1,6 +1,7 @@
 //! `kafka-transactions find-hanging`: finds transactions that are open in a partition but that no coordinator will
 //! complete.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Cluster, TopicPartition};
@@ -118,7 +119,7 @@ async fn partitions_by_producer(
     cluster: &Cluster,
     candidates: &[Candidate],
 ) -> Result<BTreeMap<i64, BTreeSet<TopicPartition>>, Failure> {
-    let producer_ids: BTreeSet<i64> = candidates.iter().map(|(_, producer)| producer.producer_id).collect();
+    let producer_ids: BTreeSet<i64> = candidates.iter().map(|(_, producer)| producer.producer_id).collect_set();
     let mut partitions_by_producer = BTreeMap::new();
     // Return early, because ListTransactions with an empty producer ID filter would list all transactions.
     if producer_ids.is_empty() {
@@ -136,7 +137,7 @@ async fn partitions_by_producer(
     for (_, transaction) in listed {
         match transactions::describe(cluster, &transaction.transactional_id).await {
             Ok((_, described)) => {
-                partitions_by_producer.insert(transaction.producer_id, pending_partitions(&described).collect());
+                partitions_by_producer.insert(transaction.producer_id, pending_partitions(&described).collect_set());
             }
             // The transactional ID expired after it was listed.
             Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {}

@@ -3,6 +3,7 @@
 //! With a record limit, reading proceeds in rounds: each round reads a bounded offset range from every partition and
 //! sorts the records by timestamp. The web console's search does the same, so both select the same records.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::ops::Range;
@@ -94,7 +95,7 @@ async fn ranges(
         let stops = [until.get(&partition).copied(), args.until_offset];
         (partition, starts.into_iter().flatten().fold(0, i64::max)..stops.into_iter().flatten().fold(end, i64::min))
     };
-    Ok(ends.into_iter().map(range).collect())
+    Ok(ends.into_iter().map(range).collect_map())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -196,7 +197,7 @@ impl RangeReader {
         range: Range<i64>,
         on_record: &mut impl FnMut(&FetchedRecord) -> io::Result<bool>,
     ) -> Outcome {
-        self.consumer.assign_at(BTreeMap::from([(partition.clone(), range.start)]), Some(StartOffset::Earliest));
+        self.consumer.assign_at(ordered::map([(partition.clone(), range.start)]), Some(StartOffset::Earliest));
         let (mut next, mut last_progress) = (range.start, Instant::now());
         while next < range.end {
             let position = match self.consumer.next(POLL_INTERVAL).await {

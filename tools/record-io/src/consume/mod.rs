@@ -5,6 +5,7 @@ mod bounded_read;
 pub mod share;
 mod subscription;
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -20,11 +21,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::arguments::{ConsumeArgs, ReadArgs, ReadSettings};
 use self::subscription::Subscription;
+use crate::record_printer::{RecordFormat, write_record, write_row};
+use crate::schema::Decoder;
 use toolkit::admin::partial_queries;
 use toolkit::error::{Failure, Outcome};
 use toolkit::interrupts::Interrupts;
-use crate::record_printer::{RecordFormat, write_record, write_row};
-use crate::schema::Decoder;
 use toolkit::terminal_output::print_data;
 
 /// How long to wait for a record at a time if `--timeout-ms` is not set.
@@ -231,7 +232,7 @@ impl Source {
                 match args.offset {
                     None => consumer.assign(&partitions, start).await?,
                     Some(offset) if offset >= 0 => {
-                        let offsets = partitions.iter().map(|partition| (partition.clone(), offset)).collect();
+                        let offsets = partitions.iter().map(|partition| (partition.clone(), offset)).collect_map();
                         consumer.assign_at(offsets, args.waits_for_cluster.then_some(start));
                     }
                     Some(offset) => consumer.assign_at(offsets_from_end(cluster, &partitions, offset).await?, None),

@@ -1,5 +1,6 @@
 //! `ottla schema export` and `import`: copy a registry's contents to and from files, preserving schema IDs.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::io::{self, Read};
@@ -91,7 +92,7 @@ fn all_versions(registry: &RegistryClient) -> Result<Vec<SchemaVersion>, Failure
     let mut versions = registry.versions(true)?;
     if versions.iter().any(|version| version.deleted.is_none()) {
         let live: BTreeSet<SubjectVersion> =
-            registry.versions(false)?.into_iter().map(|live| (live.subject, live.version)).collect();
+            registry.versions(false)?.into_iter().map(|live| (live.subject, live.version)).collect_set();
         for version in &mut versions {
             version.deleted = Some(!live.contains(&(version.subject.clone(), version.version)));
         }
@@ -128,7 +129,7 @@ fn files(directory: &Path) -> Result<Vec<std::path::PathBuf>, Failure> {
     let entries = fs::read_dir(directory).map_err(with_path)?;
     let mut files = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>().map_err(with_path)?;
     files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
-    files.sort();
+    files.order();
     Ok(files)
 }
 
@@ -158,10 +159,10 @@ pub(super) fn import(registry: &RegistryClient, from: &str, output: OutputArgs) 
     let associations: Vec<Association> =
         scopes.iter_mut().flat_map(|scope| std::mem::take(&mut scope.associations)).collect();
     let total = versions.len();
-    let subjects: BTreeSet<String> = versions.iter().map(|version| version.subject.clone()).collect();
+    let subjects: BTreeSet<String> = versions.iter().map(|version| version.subject.clone()).collect_set();
     let missing = missing(registry, versions)?;
     let missing_associations = associations::missing(registry, &associations)?;
-    let mut written: BTreeSet<&str> = missing.iter().map(|version| version.subject.as_str()).collect();
+    let mut written: BTreeSet<&str> = missing.iter().map(|version| version.subject.as_str()).collect_set();
     written.extend(missing_associations.iter().map(|association| association.subject.as_str()));
     let mut modes = Vec::new();
     let mut outcome = Ok(());
@@ -256,7 +257,7 @@ fn is_same(one: &SchemaVersion, other: &SchemaVersion) -> bool {
 
 /// Sorts topologically, so that referenced schemas and a subject's older versions come first.
 fn sort_by_dependency(mut versions: Vec<SchemaVersion>) -> Vec<SchemaVersion> {
-    versions.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
+    versions.order_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
     let indexes: HashMap<SubjectVersion, usize> = versions
         .iter()
         .enumerate()

@@ -1,5 +1,6 @@
 //! Describes, creates and deletes ACLs, and formats them as Kafka does.
 
+use ordered::OrderBy;
 use std::fmt;
 
 use client::{ClientError, Connection};
@@ -225,7 +226,7 @@ async fn matching(connection: &Connection, filter: DeleteAclsFilter) -> Result<V
             }
         }));
     }
-    bindings.sort_unstable();
+    bindings.order();
     Ok(bindings)
 }
 
@@ -267,7 +268,7 @@ pub async fn delete(connection: &Connection, filters: &[AclFilter]) -> Result<Ve
             });
         }
     }
-    removed.sort_unstable();
+    removed.order();
     Ok(removed)
 }
 

@@ -1,5 +1,6 @@
 //! Describes and alters the configuration of topics, brokers, groups and client metrics subscriptions.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -75,11 +76,7 @@ pub type Change = (String, Option<String>);
 
 /// Returns all configs of one resource, sorted by name. A broker's configs are requested from that broker. An empty
 /// broker name selects the cluster-wide defaults.
-pub async fn describe(
-    cluster: &Cluster,
-    kind: ResourceType,
-    name: &str,
-) -> Result<DescribeConfigsResult, ClientError> {
+pub async fn describe(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<DescribeConfigsResult, ClientError> {
     let resource =
         DescribeConfigsResource { resource_type: kind.to_wire(), resource_name: name.into(), configuration_keys: None };
     let request =
@@ -88,7 +85,7 @@ pub async fn describe(
     let mut result = response.results.into_iter().next().unwrap_or_default();
     let label = kind.config_label(name);
     ClientError::check(label, result.error_code, result.error_message.take())?;
-    result.configs.sort_by(|a, b| a.name.cmp(&b.name));
+    result.configs.order_by(|a, b| a.name.cmp(&b.name));
     Ok(result)
 }
 
@@ -141,20 +138,17 @@ async fn connection_for(cluster: &Cluster, kind: ResourceType, name: &str) -> Re
 }
 
 /// Returns the topic's config overrides.
-pub async fn topic_overrides(
-    cluster: &Cluster,
-    name: &str,
-) -> Result<BTreeMap<String, Option<String>>, ClientError> {
+pub async fn topic_overrides(cluster: &Cluster, name: &str) -> Result<BTreeMap<String, Option<String>>, ClientError> {
     let described = describe(cluster, ResourceType::Topic, name).await?;
     let overrides = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
-    Ok(overrides.map(|config| (config.name, config.value)).collect())
+    Ok(overrides.map(|config| (config.name, config.value)).collect_map())
 }
 
 /// Returns the effective settings of a topic, or `None` if the user may not describe them.
 pub async fn of_topic(cluster: &Cluster, topic: &str) -> Result<Option<BTreeMap<String, String>>, ClientError> {
     match describe(cluster, ResourceType::Topic, topic).await {
         Ok(result) => {
-            Ok(Some(result.configs.into_iter().filter_map(|config| Some((config.name, config.value?))).collect()))
+            Ok(Some(result.configs.into_iter().filter_map(|config| Some((config.name, config.value?))).collect_map()))
         }
         Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => Ok(None),
         Err(error) => Err(error),

@@ -3,6 +3,7 @@
 //! A request that is delayed or retried must not delete what the operator never saw. So no leader waits for another, and each
 //! gets fixed offsets and the ID that the topic had at first.
 
+use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -46,11 +47,13 @@ pub async fn delete(
     mut seen: Option<Arc<TopicMetadata>>,
     before: BTreeMap<TopicPartition, i64>,
 ) -> Deletion {
-    let mut pending: Targets =
-        before.into_iter().map(|(partition, before)| (partition, Target { before, topic_id: Uuid::ZERO })).collect();
+    let mut pending: Targets = before
+        .into_iter()
+        .map(|(partition, before)| (partition, Target { before, topic_id: Uuid::ZERO }))
+        .collect_map();
     let (mut deletion, mut retries) = (Deletion::default(), Retries::default());
     loop {
-        let topics = seen.take().into_iter().map(|topic| (Arc::clone(&topic.name), Ok(topic))).collect();
+        let topics = seen.take().into_iter().map(|topic| (Arc::clone(&topic.name), Ok(topic))).collect_map();
         let by_leader = deletion.find_leaders(cluster, topics, pending).await;
         pending = deletion.ask_leaders(cluster, by_leader).await;
         let retried_code = |partition: &TopicPartition| {
@@ -107,7 +110,7 @@ impl Deletion {
             let results = result.unwrap_or_else(|error| {
                 let (code, message) = (self.note(error), Some("its leader did not confirm the deletion".to_owned()));
                 let unconfirmed = |what| Err(ClientError::Kafka { what, code, message: message.clone() });
-                targets.keys().map(|partition| (partition.clone(), unconfirmed(partition.to_string()))).collect()
+                targets.keys().map(|partition| (partition.clone(), unconfirmed(partition.to_string()))).collect_map()
             });
             self.low_watermarks.extend(results);
             asked.extend(targets);
@@ -169,12 +172,12 @@ async fn fix_end_offsets(leader: &Connection, targets: &mut Targets) -> Result<L
 /// Returns an error for each partition whose topic the leader no longer has under the same ID. Kafka and earlier releases
 /// ignore the ID in the request, so this is checked as late as possible.
 async fn check_topic_ids(leader: &Connection, targets: &Targets) -> Result<LowWatermarks, ClientError> {
-    let names: BTreeSet<&str> = targets.keys().map(|partition| &*partition.topic).collect();
+    let names: BTreeSet<&str> = targets.keys().map(|partition| &*partition.topic).collect_set();
     let topic = |name: &str| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() };
     let topics = Some(names.into_iter().map(topic).collect());
     let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
     let response = leader.send(&request).await?;
-    let topics: BTreeMap<_, _> = response.topics.iter().map(|topic| (topic.name.as_deref(), topic)).collect();
+    let topics = response.topics.iter().map(|topic| (topic.name.as_deref(), topic)).collect_map();
     let mut errors = LowWatermarks::new();
     for (partition, target) in targets {
         let code = match topics.get(&Some(&*partition.topic)) {

@@ -1,5 +1,6 @@
 //! The destination of cluster-level requests: any broker, or the active controller (KIP-919).
 
+use ordered::{CollectOrdered, OrderBy};
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection, Target};
@@ -74,7 +75,7 @@ impl Endpoint {
 
     /// Returns a handle to the nodes of a controller endpoint.
     pub fn controllers(&self) -> Cluster {
-        let addresses = self.cluster.brokers.iter().map(|node| (node.broker_id, address(node))).collect();
+        let addresses = self.cluster.brokers.iter().map(|node| (node.broker_id, address(node))).collect_map();
         Cluster::of_controllers(addresses, &self.client_id, Arc::clone(&self.security))
     }
 
@@ -115,6 +116,6 @@ async fn describe(
     let request = DescribeClusterRequest { endpoint_type, include_fenced_brokers, ..Default::default() };
     let mut response = connection.send(&request).await?;
     ClientError::check("the cluster", response.error_code, response.error_message.take())?;
-    response.brokers.sort_by_key(|node| node.broker_id);
+    response.brokers.order_by_key(|node| node.broker_id);
     Ok(response)
 }

@@ -1,5 +1,6 @@
 //! Lists, describes and deletes consumer groups of either protocol, and alters their offsets.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::offset_reset::{Plan, commit_request};
@@ -116,7 +117,7 @@ pub async fn list(cluster: &Cluster) -> Result<Vec<ListedGroup>, ClientError> {
         ClientError::check(format!("the groups of {}", connection.address()), response.error_code, None)?;
         groups.extend(response.groups);
     }
-    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    groups.order_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }
 
@@ -157,7 +158,7 @@ async fn describe_consumer(coordinator: &Connection, id: &str) -> Result<Group, 
     let group = response.groups.into_iter().next().unwrap_or_default();
     ClientError::check(format!("group {id}"), group.error_code, group.error_message)?;
     let mut members: Vec<Member> = group.members.into_iter().map(consumer_member).collect();
-    members.sort_by(|a, b| a.id.cmp(&b.id));
+    members.order_by(|a, b| a.id.cmp(&b.id));
     Ok(Group {
         id: group.group_id,
         state: group.group_state,
@@ -171,7 +172,7 @@ async fn describe_consumer(coordinator: &Connection, id: &str) -> Result<Group, 
 
 fn consumer_member(member: consumer_group_describe::Member) -> Member {
     let assigned = |assignment: consumer_group_describe::Assignment| {
-        assignment.topic_partitions.into_iter().map(|topic| (topic.topic_name, topic.partitions)).collect()
+        assignment.topic_partitions.into_iter().map(|topic| (topic.topic_name, topic.partitions)).collect_map()
     };
     Member {
         id: member.member_id,
@@ -201,7 +202,7 @@ async fn describe_classic(coordinator: &Connection, id: &str) -> Result<Group, C
         ClientError::check(subject(), ErrorCode::GROUP_ID_NOT_FOUND, None)?;
     }
     let mut members = group.members.into_iter().map(classic_member).collect::<Result<Vec<_>, _>>()?;
-    members.sort_by(|a, b| a.id.cmp(&b.id));
+    members.order_by(|a, b| a.id.cmp(&b.id));
     Ok(Group {
         id: group.group_id,
         state: group.group_state,

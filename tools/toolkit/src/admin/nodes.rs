@@ -1,5 +1,6 @@
 //! Broker queries and operations: cluster membership, API versions and log directories.
 
+use ordered::OrderBy;
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection};
@@ -16,14 +17,14 @@ pub async fn describe(cluster: &Cluster) -> Result<DescribeClusterResponse, Clie
     let request = DescribeClusterRequest { endpoint_type, ..Default::default() };
     let mut response = cluster.any().await?.send(&request).await?;
     ClientError::check("the cluster", response.error_code, response.error_message.take())?;
-    response.brokers.sort_by_key(|broker| broker.broker_id);
+    response.brokers.order_by_key(|broker| broker.broker_id);
     Ok(response)
 }
 
 /// Returns the ID of a reachable broker and a connection to it. The broker at the address `preferred` is tried first.
 pub async fn connect_to_reachable_broker(cluster: &Cluster, preferred: &str) -> Option<(i32, Arc<Connection>)> {
     let mut ids = cluster.broker_ids();
-    ids.sort_by_key(|id| cluster.address(*id).as_deref() != Some(preferred));
+    ids.order_by_key(|id| cluster.address(*id).as_deref() != Some(preferred));
     for id in ids {
         if let Ok(connection) = cluster.broker(id).await {
             return Some((id, connection));

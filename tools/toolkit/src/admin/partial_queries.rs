@@ -1,5 +1,6 @@
 //! Queries that tolerate a partly unavailable cluster and report which parts are unavailable.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ pub async fn offsets(
     start: StartOffset,
 ) -> Result<PartialOffsets, ClientError> {
     let mut offsets = PartialOffsets::default();
-    let mut pending: BTreeSet<TopicPartition> = partitions.iter().cloned().collect();
+    let mut pending: BTreeSet<TopicPartition> = partitions.iter().cloned().collect_set();
     for attempt in 0..ATTEMPTS {
         if pending.is_empty() {
             break;
@@ -67,7 +68,7 @@ async fn group_by_leader(
     cluster: &Cluster,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<Option<i32>, Vec<TopicPartition>>, ClientError> {
-    let names: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect_set();
     let names: Vec<&str> = names.into_iter().collect();
     let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for topic in cluster.topics(Some(&names)).await? {
@@ -153,7 +154,7 @@ async fn groups_once(cluster: &Cluster) -> Result<PartialGroups, ClientError> {
     if quorum::is_metadata_stale(cluster).await {
         groups.gaps.push("the cluster has no active controller".to_owned());
     }
-    groups.found.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    groups.found.order_by(|a, b| a.group_id.cmp(&b.group_id));
     groups.found.dedup_by(|a, b| a.group_id == b.group_id);
     Ok(groups)
 }

@@ -1,6 +1,7 @@
 //! Parses partition arguments of the form `topic` or `topic:0,1`.
 
 use client::{Cluster, TopicPartition};
+use ordered::OrderBy;
 
 use super::topics;
 use crate::error::Failure;
@@ -36,7 +37,7 @@ pub async fn resolve<'a>(
             (topic, None) => resolved.extend(topics::partitions(cluster, topic).await?),
         }
     }
-    resolved.sort();
+    resolved.order();
     resolved.dedup();
     Ok(resolved)
 }

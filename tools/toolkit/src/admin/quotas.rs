@@ -1,5 +1,6 @@
 //! Describes and alters the quotas of users, client IDs and IP addresses (KIP-546).
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster};
@@ -38,8 +39,8 @@ pub async fn describe(
     let response = cluster.any().await?.send(&request).await?;
     ClientError::check("the quotas", response.error_code, response.error_message)?;
     let described = response.entries.unwrap_or_default().into_iter().map(|entry| EntityQuotas {
-        entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),
-        values: entry.values.into_iter().map(|value| (value.key, value.value)).collect(),
+        entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect_map(),
+        values: entry.values.into_iter().map(|value| (value.key, value.value)).collect_map(),
     });
     Ok(described.collect())
 }

@@ -1,5 +1,6 @@
 //! Starts, cancels and lists partition reassignments.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Connection, TopicPartition};
@@ -63,5 +64,5 @@ pub async fn list(
         let topic_partition = move |index: i32| TopicPartition::new(topic.name.as_str(), index);
         topic.partitions.into_iter().map(move |partition| (topic_partition(partition.partition_index), partition))
     });
-    Ok(reassignments.collect())
+    Ok(reassignments.collect_map())
 }

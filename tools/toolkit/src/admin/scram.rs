@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
+use ordered::OrderBy;
 use protocol::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -89,7 +90,7 @@ pub async fn describe(
         (result.user, checked.map(|()| known.collect()))
     });
     let mut described: Vec<_> = described.collect();
-    described.sort_by(|(one, _), (other, _)| one.cmp(other));
+    described.order_by(|(one, _), (other, _)| one.cmp(other));
     Ok(described)
 }
 

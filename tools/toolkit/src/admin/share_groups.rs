@@ -1,5 +1,6 @@
 //! Describes share groups, and reads, alters and deletes their start offsets.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::offset_reset::{Plan, share_request};
@@ -50,7 +51,7 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Group, ClientError>
         let group = coordinator.send(&request).await?.groups.into_iter().next().unwrap_or_default();
         ClientError::check(format!("group {id}"), group.error_code, group.error_message)?;
         let mut members: Vec<Member> = group.members.into_iter().map(member).collect();
-        members.sort_by(|a, b| a.id.cmp(&b.id));
+        members.order_by(|a, b| a.id.cmp(&b.id));
         Ok(Group {
             id: group.group_id,
             state: group.group_state,
@@ -90,7 +91,7 @@ pub async fn find(cluster: &Cluster, id: &str) -> Result<Option<Group>, ClientEr
 
 fn member(member: share_group_describe::Member) -> Member {
     let topics = member.assignment.topic_partitions.into_iter();
-    let assigned: Assignment = topics.map(|topic| (topic.topic_name, topic.partitions)).collect();
+    let assigned: Assignment = topics.map(|topic| (topic.topic_name, topic.partitions)).collect_map();
     let target = TargetAssignment { member_epoch: member.member_epoch, assigned: assigned.clone(), is_upgraded: None };
     Member {
         id: member.member_id,
@@ -148,7 +149,7 @@ pub async fn deliveries(cluster: &Cluster, id: &str) -> Result<BTreeMap<(Uuid, i
                 found;
             ((topic_id, partition), Deliveries { in_flight, retrying, dead_lettering, max_delivery_count })
         };
-        Ok(response.partitions.into_iter().map(entry).collect())
+        Ok(response.partitions.into_iter().map(entry).collect_map())
     };
     with_coordinator(cluster, id, describe).await
 }
@@ -187,7 +188,7 @@ pub async fn delete_offsets(
                 ClientError::check(format!("topic {}", topic.topic_name), topic.error_code, topic.error_message);
             (topic.topic_name, result)
         });
-        Ok(results.collect())
+        Ok(results.collect_map())
     };
     with_coordinator(cluster, id, delete).await
 }

@@ -1,5 +1,6 @@
 //! Describes streams groups (KIP-1071). Their offsets are managed like those of consumer groups.
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, Connection, StreamsInputs};
@@ -29,7 +30,7 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<StreamsGroup, Clien
     let describe = async |coordinator: &Connection| {
         let mut described = coordinator.send(&request).await?.groups.into_iter().next().unwrap_or_default();
         ClientError::check(format!("group {id}"), described.error_code, described.error_message.take())?;
-        described.members.sort_by(|a, b| a.member_id.cmp(&b.member_id));
+        described.members.order_by(|a, b| a.member_id.cmp(&b.member_id));
         Ok(StreamsGroup { described, coordinator: coordinator.address().to_string() })
     };
     with_coordinator(cluster, id, describe).await

@@ -1,5 +1,6 @@
 //! Creates, lists, describes and deletes topics, and adds partitions.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, Cluster, StartOffset, TopicPartition, list_offsets};
@@ -37,7 +38,7 @@ pub async fn list(cluster: &Cluster) -> Result<Vec<TopicListing>, ClientError> {
         let topic = topic?;
         listings.push(TopicListing { name: topic.name.to_string(), id: topic.id, is_internal: topic.is_internal });
     }
-    listings.sort_by(|a, b| a.name.cmp(&b.name));
+    listings.order_by(|a, b| a.name.cmp(&b.name));
     Ok(listings)
 }
 
@@ -144,8 +145,8 @@ pub async fn describe(
             None => break,
         }
     }
-    topics.sort_by(|a, b| a.name.cmp(&b.name));
-    topics.iter_mut().for_each(|topic| topic.partitions.sort_by_key(|partition| partition.partition_index));
+    topics.order_by(|a, b| a.name.cmp(&b.name));
+    topics.iter_mut().for_each(|topic| topic.partitions.order_by_key(|partition| partition.partition_index));
     Ok(topics)
 }
 
@@ -159,7 +160,7 @@ pub async fn end_offsets(
     cluster: &Cluster,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let names: BTreeSet<&str> = partitions.iter().map(|topic_partition| &*topic_partition.topic).collect();
+    let names: BTreeSet<&str> = partitions.iter().map(|topic_partition| &*topic_partition.topic).collect_set();
     let names: Vec<&str> = names.into_iter().collect();
     let topics = cluster.topics(Some(&names)).await?;
     let with_leader: BTreeSet<TopicPartition> = topics
@@ -168,7 +169,7 @@ pub async fn end_offsets(
         .flat_map(|topic| {
             topic.all_partitions().filter(|topic_partition| topic.leader(topic_partition.partition).is_ok())
         })
-        .collect();
+        .collect_set();
     let partitions: Vec<TopicPartition> =
         partitions.iter().filter(|topic_partition| with_leader.contains(topic_partition)).cloned().collect();
     list_offsets(cluster, &partitions, StartOffset::Latest).await

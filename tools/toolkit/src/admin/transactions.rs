@@ -1,5 +1,6 @@
 //! Queries transaction state from coordinators and partition leaders, and aborts hanging transactions (KIP-664).
 
+use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +50,7 @@ pub async fn list(
     // Each broker lists only the transactions that it coordinates.
     for broker in nodes::describe(cluster).await?.brokers {
         let mut listed = list_on_broker(cluster, broker.broker_id, filter).await?.transaction_states;
-        listed.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+        listed.order_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
         found.extend(listed.into_iter().map(|transaction| (broker.broker_id, transaction)));
     }
     Ok(found)

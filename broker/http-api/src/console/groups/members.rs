@@ -1,5 +1,6 @@
 //! Describes a group and its members, whatever its type.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::StreamsInputs;
@@ -112,7 +113,7 @@ pub(super) async fn describe_share_group(
             .topic_partitions
             .into_iter()
             .map(|topic| (topic.topic_name, topic.partitions))
-            .collect(),
+            .collect_map(),
     });
     Ok(Group {
         id: found.group_id,
@@ -159,7 +160,7 @@ async fn describe_streams_group(session: &ConsoleSession, coordinator: i32, id: 
 fn tasks(member: &StreamsMember) -> Vec<Task> {
     let by_task = |offsets: &[TaskOffset]| -> BTreeMap<(String, i32), i64> {
         let known = offsets.iter().filter(|task| task.offset >= 0);
-        known.map(|task| ((task.subtopology_id.clone(), task.partition), task.offset)).collect()
+        known.map(|task| ((task.subtopology_id.clone(), task.partition), task.offset)).collect_map()
     };
     let (offsets, ends, mut tasks) = (by_task(&member.task_offsets), by_task(&member.task_end_offsets), Vec::new());
     let Assignment { active_tasks, standby_tasks, warmup_tasks } = &member.assignment;
@@ -198,7 +199,7 @@ fn consumer_member(member: ConsumerMember) -> Member {
         instance_id: member.instance_id,
         client_id: member.client_id,
         host: member.client_host,
-        assigned: assigned.map(|topic| (topic.topic_name, topic.partitions)).collect(),
+        assigned: assigned.map(|topic| (topic.topic_name, topic.partitions)).collect_map(),
         tasks: None,
     }
 }
@@ -214,7 +215,7 @@ fn classic_member(member: DescribedGroupMember, is_consumer: bool) -> Member {
         instance_id: member.group_instance_id,
         client_id: member.client_id,
         host: member.client_host,
-        assigned: assigned.map(|topic| (topic.topic, topic.partitions)).collect(),
+        assigned: assigned.map(|topic| (topic.topic, topic.partitions)).collect_map(),
         tasks: None,
     }
 }

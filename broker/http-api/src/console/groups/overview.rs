@@ -1,5 +1,6 @@
 //! Lists the groups of all coordinators, and reports which coordinators are missing from the result.
 
+use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::health::GroupLags;
@@ -92,7 +93,7 @@ async fn share_lags(session: &ConsoleSession, coordinator: i32, id: &str) -> Opt
     Some(
         topics
             .map(|(topic_id, offsets)| (topic_id, offsets.values().map(|offset| Lag::from(offset.lag)).sum()))
-            .collect(),
+            .collect_map(),
     )
 }
 
@@ -142,7 +143,7 @@ pub(in super::super) async fn add_lags(session: &ConsoleSession, found: &mut Gro
 
 fn listing(coverage: &Coverage, mut rows: Vec<(ListedGroup, i32, Option<Lag>)>) -> Listing {
     // Remove duplicates: while a group's coordinator moves, both the old and the new broker may list the group.
-    rows.sort_by(|a, b| a.0.group_id.cmp(&b.0.group_id));
+    rows.order_by(|a, b| a.0.group_id.cmp(&b.0.group_id));
     rows.dedup_by(|a, b| a.0.group_id == b.0.group_id);
     let row = |(group, coordinator, lag): (ListedGroup, i32, Option<Lag>)| -> Value {
         let mut row = json!({

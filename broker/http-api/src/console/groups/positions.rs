@@ -1,5 +1,6 @@
 //! Computes consumer positions: committed offsets, end offsets, lag, and the age of the next unread record.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,9 +124,9 @@ pub(super) async fn for_group(
 /// Converts a share group's progress to the form of committed offsets.
 pub(super) fn start_offsets(shared: &BTreeMap<Uuid, BTreeMap<i32, share::ShareOffset>>) -> CommittedOffsets {
     let starts = |partitions: &BTreeMap<i32, share::ShareOffset>| {
-        partitions.iter().map(|(index, offset)| (*index, offset.start_offset)).collect()
+        partitions.iter().map(|(index, offset)| (*index, offset.start_offset)).collect_map()
     };
-    shared.iter().map(|(topic_id, partitions)| (*topic_id, starts(partitions))).collect()
+    shared.iter().map(|(topic_id, partitions)| (*topic_id, starts(partitions))).collect_map()
 }
 
 /// Fetches a group's committed offsets.
@@ -154,9 +155,12 @@ async fn fetch(
 fn by_topic(group: OffsetFetchResponseGroup) -> CommittedOffsets {
     let topics = group.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().filter(|partition| partition.committed_offset >= 0);
-        (topic.topic_id, partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect())
+        (
+            topic.topic_id,
+            partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect_map(),
+        )
     });
-    topics.collect()
+    topics.collect_map()
 }
 
 /// Fills in `behind_ms`, the age of each partition's next unread record.
@@ -274,6 +278,6 @@ impl EndOffsetCache {
                 |(index, offset): (&i32, &i64)| Lag::from(ends.get(index).map(|end| (end - offset).max(0)));
             Some((*id, offsets.iter().map(partition_lag).sum()))
         };
-        committed.iter().filter_map(topic_lag).collect()
+        committed.iter().filter_map(topic_lag).collect_map()
     }
 }

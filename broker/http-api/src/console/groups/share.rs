@@ -1,5 +1,6 @@
 //! The requests for share groups, which have start offsets in place of committed offsets.
 
+use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::offset_reset::{Plan, share_request};
@@ -75,7 +76,7 @@ pub(super) async fn deliveries(
             found;
         ((topic_id, partition), Deliveries { in_flight, retrying, dead_lettering, max_delivery_count })
     };
-    Ok(response.partitions.into_iter().map(entry).collect())
+    Ok(response.partitions.into_iter().map(entry).collect_map())
 }
 
 pub(super) async fn reset_offsets(
