@@ -9,16 +9,16 @@ use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use config::{ConfigInput, ConfigSource};
+use foundation::logging;
+use partition::{CleanupTask, clean_up_now};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tracing::warn;
 
-use config::{ConfigInput, ConfigSource};
-use partition::{CleanupTask, clean_up_now};
-use crate::start::{RunningBroker, start};
-use foundation::logging;
 use crate::run;
+use crate::start::{RunningBroker, start};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]

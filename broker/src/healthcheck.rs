@@ -7,11 +7,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::{ConfigInput, ConfigSource};
 use security::{ClientTls, TlsSettings};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
-
-use config::{ConfigInput, ConfigSource};
 
 /// The connect and read timeout. It is below the 30 s default after which container health checks give up, and above
 /// any delay that a stalled disk causes for a request that needs no disk.

@@ -4,15 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kafka_import::{Contents, ImportError, Plan, Report, SourceLock};
-use state::cluster::{ApiError, ConfigResource, Image, OFFSETS_TOPIC};
-use tracing::{info, warn};
-
-use foundation::clock::wall_ms;
 use config::{
     BrokerConfig, BrokerConfigChange, ConfigInput, ConfigSource, validate_client_metrics, validate_group_configs,
     validate_topic_configs,
 };
+use foundation::clock::wall_ms;
+use kafka_import::{Contents, ImportError, Plan, Report, SourceLock};
+use state::cluster::{ApiError, ConfigResource, Image, OFFSETS_TOPIC};
+use tracing::{info, warn};
 
 const KEY: &str = "ottla.import.kafka";
 /// Parts of the names of settings that keep records. Without such a setting, a default could delete them.

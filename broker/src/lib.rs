@@ -12,9 +12,9 @@ mod startup_log_lines;
 
 pub use config;
 pub use dev_node::run_dev_node;
-pub use healthcheck::{healthcheck, healthcheck_without_quorum};
-pub use import::import_kafka;
 pub use foundation::memory::set_allocator_purge;
 pub use foundation::panics::abort_on_panic;
+pub use healthcheck::{healthcheck, healthcheck_without_quorum};
+pub use import::import_kafka;
 pub use run::run;
 pub use start::{BrokerError, RunningBroker, start};

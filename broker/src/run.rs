@@ -6,15 +6,15 @@ use std::process::{Command, ExitCode};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use config::{ConfigInput, ConfigSource};
+use foundation::disk_pool::BLOCKING_THREADS;
+use foundation::logging;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use config::{ConfigInput, ConfigSource};
-use foundation::disk_pool::BLOCKING_THREADS;
 use crate::start::{BrokerError, start_cancellable};
-use foundation::logging;
 use crate::startup_log_lines;
 
 /// The stack size of the runtime's threads. It is sized for schema processing, which needs the deepest stack.

@@ -20,32 +20,32 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft::{KafkaHandler, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
-use tokio::sync::watch;
-use tokio::time::sleep;
-use tracing::field::display;
-use tracing::{error, info};
-
 use access::authn::{self, Authenticators, ListenerCertificates};
-use context::Broker;
 use cluster::{
     Cluster, ControllerSession, PeerCredentials, automate_replicas, claim_addresses_while_starting,
     fence_stray_standalones, finalize_after_delay, remove_expired_tokens, replicate_internal_topics, run_image_applier,
 };
 use config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
-use coordinator_runtime::track_leadership;
+use context::Broker;
 use context::health::{Health, Phase};
+use coordinator_runtime::track_leadership;
 use http_api::{HttpServer, MainRoutes, RegistryRoutes, Routes};
-use crate::import;
 use partition::{
     Cleaner, Partitions, run_checkpointer, run_dir_moves, run_disk_watchdog, run_housekeeping, run_journal,
     run_open_retries, run_scrubber,
 };
-use server::{BoundListener};
-use share::{monitor_queues, resume_dead_letters};
 use ports::{bind_all, bind_controllers, reject_connections};
+use raft::{KafkaHandler, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
 use registration::{bootstrap_address, register};
+use server::BoundListener;
+use share::{monitor_queues, resume_dead_letters};
 use standalone_or_cluster::StartupMode;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::field::display;
+use tracing::{error, info};
+
+use crate::import;
 
 /// How often the quota and telemetry state of idle clients is removed.
 const IDLE_CLIENT_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -464,7 +464,7 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
 
 impl RunningBroker {
     /// The broker state that handlers use.
-    pub(crate) fn broker(&self) -> &Arc<Broker> {
+    pub fn broker(&self) -> &Arc<Broker> {
         &self.broker
     }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{ApiError, Command, CommandResult, Image, MetadataVersion};
@@ -69,14 +70,16 @@ impl Quorum {
     ///
     /// On return, there is a leader and [`Quorum::image`] includes every previously acknowledged command. A single
     /// node elects itself immediately; a node of a cluster waits indefinitely for a majority.
-    pub async fn start(mut config: QuorumConfig) -> Result<Quorum, RaftError> {
-        config.check_node_id()?;
-        let quorum = match config.multi_node.take() {
-            None => Quorum::start_single_node(config).await?,
-            Some(multi_node) => Quorum::start_multi_node(config, multi_node).await?,
-        };
-        quorum.0.scrubber.start(quorum.0.stop.subscribe()).await;
-        Ok(quorum)
+    pub fn start(mut config: QuorumConfig) -> BoxFuture<'static, Result<Quorum, RaftError>> {
+        Box::pin(async move {
+            config.check_node_id()?;
+            let quorum = match config.multi_node.take() {
+                None => Quorum::start_single_node(config).await?,
+                Some(multi_node) => Quorum::start_multi_node(config, multi_node).await?,
+            };
+            quorum.0.scrubber.start(quorum.0.stop.subscribe()).await;
+            Ok(quorum)
+        })
     }
 
     async fn start_single_node(config: QuorumConfig) -> Result<Quorum, RaftError> {
@@ -135,8 +138,8 @@ impl Quorum {
 
     /// Durably clears the flag that `was_restored` returns. Call this once the controller knows that this node's
     /// partitions may lack records.
-    pub async fn clear_restored_flag(&self) -> Result<(), RaftError> {
-        if self.was_restored() { self.write_node_state(false).await } else { Ok(()) }
+    pub fn clear_restored_flag(&self) -> BoxFuture<'_, Result<(), RaftError>> {
+        Box::pin(async move { if self.was_restored() { self.write_node_state(false).await } else { Ok(()) } })
     }
 
     /// Writes `node.state` with the given restored flag. Also clears the stale flag, which says that the metadata log
@@ -161,29 +164,33 @@ impl Quorum {
     /// The command is forwarded to the leader, waiting for an election if necessary. On `Ok`, the command is durable
     /// and its effect is visible in [`Quorum::image`]; the outcome says whether its preconditions held. Dropping the
     /// future does not cancel the command.
-    pub async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
-        match &self.0.node {
-            None => self.0.handles.proposals.propose(command).await.map(|outcome| outcome.applied),
-            Some(node) => node.propose(command).await,
-        }
+    pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<CommandResult, ProposeError>> {
+        Box::pin(async move {
+            match &self.0.node {
+                None => self.0.handles.proposals.propose(command).await.map(|outcome| outcome.applied),
+                Some(node) => node.propose(command).await,
+            }
+        })
     }
 
     /// Has the active controller make a change, and waits until [`Quorum::image`] includes it.
     ///
     /// # Errors
     /// The reason and remedy if the change is refused. After `REQUEST_TIMED_OUT`, it may still take effect.
-    pub async fn change(&self, change: QuorumChange) -> Result<(), ApiError> {
-        if let Some(node) = &self.0.node {
-            return change_requests::request(node, &self.0.handles, change).await;
-        }
-        let is_dry_run = matches!(change, QuorumChange::CheckMetadataVersion(_));
-        let command = change_requests::standalone_command(change, &self.status())?;
-        if is_dry_run {
-            return Ok(());
-        }
-        let outcome = self.propose(command).await;
-        let outcome = outcome.map_err(|error| ApiError::new(ErrorCode::REQUEST_TIMED_OUT, error.to_string()))?;
-        outcome.into_items().into_iter().collect()
+    pub fn change(&self, change: QuorumChange) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            if let Some(node) = &self.0.node {
+                return change_requests::request(node, &self.0.handles, change).await;
+            }
+            let is_dry_run = matches!(change, QuorumChange::CheckMetadataVersion(_));
+            let command = change_requests::standalone_command(change, &self.status())?;
+            if is_dry_run {
+                return Ok(());
+            }
+            let outcome = self.propose(command).await;
+            let outcome = outcome.map_err(|error| ApiError::new(ErrorCode::REQUEST_TIMED_OUT, error.to_string()))?;
+            outcome.into_items().into_iter().collect()
+        })
     }
 
     /// Whether the metadata log, rather than the configured list of nodes, determines the voters.
@@ -218,17 +225,19 @@ impl Quorum {
     /// # Errors
     /// STALE_BROKER_EPOCH or BROKER_ID_NOT_REGISTERED: the broker must register. NOT_CONTROLLER or REQUEST_TIMED_OUT:
     /// no controller with a majority responded in time.
-    pub async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
-        if let Some(node) = &self.0.node {
-            return node.heartbeat(heartbeat).await;
-        }
-        let incarnation = heartbeat.incarnation;
-        let image = self.image();
-        let broker = image.broker(incarnation.broker_id).ok_or(ErrorCode::BROKER_ID_NOT_REGISTERED)?;
-        if broker.epoch != incarnation.broker_epoch {
-            return Err(ErrorCode::STALE_BROKER_EPOCH);
-        }
-        Ok(BrokerHeartbeatResponse { is_caught_up: true, is_fenced: broker.fenced, should_shut_down: true })
+    pub fn heartbeat(&self, heartbeat: Heartbeat) -> BoxFuture<'_, Result<BrokerHeartbeatResponse, ErrorCode>> {
+        Box::pin(async move {
+            if let Some(node) = &self.0.node {
+                return node.heartbeat(heartbeat).await;
+            }
+            let incarnation = heartbeat.incarnation;
+            let image = self.image();
+            let broker = image.broker(incarnation.broker_id).ok_or(ErrorCode::BROKER_ID_NOT_REGISTERED)?;
+            if broker.epoch != incarnation.broker_epoch {
+                return Err(ErrorCode::STALE_BROKER_EPOCH);
+            }
+            Ok(BrokerHeartbeatResponse { is_caught_up: true, is_fenced: broker.fenced, should_shut_down: true })
+        })
     }
 
     /// Whether this is a single-node quorum, which needs no heartbeats and has no failover.
@@ -281,11 +290,13 @@ impl Quorum {
     }
 
     /// The quorum as its leader sees it, on any node. `None` if no active controller responds.
-    pub async fn describe(&self) -> Option<QuorumDescription> {
-        match &self.0.node {
-            None => Some(QuorumDescription::from_leader(&self.0.handles, &BTreeMap::new())),
-            Some(node) => node.describe(&self.0.handles).await,
-        }
+    pub fn describe(&self) -> BoxFuture<'_, Option<QuorumDescription>> {
+        Box::pin(async move {
+            match &self.0.node {
+                None => Some(QuorumDescription::from_leader(&self.0.handles, &BTreeMap::new())),
+                Some(node) => node.describe(&self.0.handles).await,
+            }
+        })
     }
 
     /// What the wall clock of each other node reads now, if that is known. Nodes that have been down for an hour are
@@ -334,26 +345,28 @@ impl Quorum {
 
     /// Stops the quorum and flushes everything to disk. Pending proposals fail with [`ProposeError::Stopped`].
     /// Idempotent.
-    pub async fn shutdown(&self) {
-        self.0.scrubber.finish().await;
-        self.await_voter_change().await;
-        self.0.stopping.store(true, Ordering::Release);
-        // Closing the listener lets the peers detect the shutdown and elect a new leader if necessary.
-        self.0.stop.send_replace(true);
-        if let Some(node) = &self.0.node {
-            node.close();
-        }
-        if let Err(error) = self.0.handles.raft.shutdown().await {
-            tracing::warn!(%error, "the metadata quorum did not stop cleanly");
-        }
-        if let Err(error) = self.0.handles.wal.flush().await {
-            tracing::warn!(%error, "failed to flush the metadata log");
-        }
-        let holds_lock = lock(&self.0.lock).is_some();
-        if let Some(node) = self.0.node.as_ref().filter(|_| holds_lock) {
-            node.save_peer_state(&self.0.handles).await;
-        }
-        drop(lock(&self.0.lock).take());
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.0.scrubber.finish().await;
+            self.await_voter_change().await;
+            self.0.stopping.store(true, Ordering::Release);
+            // Closing the listener lets the peers detect the shutdown and elect a new leader if necessary.
+            self.0.stop.send_replace(true);
+            if let Some(node) = &self.0.node {
+                node.close();
+            }
+            if let Err(error) = self.0.handles.raft.shutdown().await {
+                tracing::warn!(%error, "the metadata quorum did not stop cleanly");
+            }
+            if let Err(error) = self.0.handles.wal.flush().await {
+                tracing::warn!(%error, "failed to flush the metadata log");
+            }
+            let holds_lock = lock(&self.0.lock).is_some();
+            if let Some(node) = self.0.node.as_ref().filter(|_| holds_lock) {
+                node.save_peer_state(&self.0.handles).await;
+            }
+            drop(lock(&self.0.lock).take());
+        })
     }
 
     /// Waits for a voter change to finish. A joint configuration also needs a majority of the old voters, so stopping

@@ -5,12 +5,16 @@
 //! the pause. If anything interferes, the attempt is abandoned, unless it may be partial: the point then names the
 //! partitions that it lacks, and a restore refuses it by default.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use archive::{Coverage, PartitionPoint, PointKey};
+use cluster::new_id;
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
 use futures_util::future::{join_all, try_join_all};
+use ordered::CollectOrdered;
+use partition::remote::Activity;
 use state::cluster::{BackupChange, Command, Image, PartitionId, PointTimes, Topic};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -21,10 +25,6 @@ use super::peers::active_brokers;
 use super::point_writer::{Collected, LastPoint};
 use super::service::Backup;
 use super::step::{Request, Response, Stage, Step};
-use cluster::new_id;
-use foundation::clock::wall_ms;
-use foundation::mutex::lock;
-use partition::remote::Activity;
 
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
 const PREPARE_POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,7 +1,9 @@
 //! Checks that the objects of a restore point exist, and has the lost ones uploaded again.
 
 use archive::{ArchiveError, Damage, PartitionPoint, PointKey};
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
+use partition::remote::Activity;
 use state::cluster::{ApiError, BackupChange, BackupCommit, PartitionId};
 use tracing::{debug, info};
 
@@ -10,7 +12,6 @@ use super::peers::active_brokers;
 use super::service::Backup;
 use super::step::Request;
 use super::tiered_topics::topic_in_tiered_storage;
-use partition::remote::Activity;
 
 /// How often a new revision is proposed while the leader's own commits get ahead of it.
 const PROPOSALS_MAX: usize = 5;
@@ -45,20 +46,22 @@ impl Backup {
     ///
     /// # Errors
     /// If the metadata quorum or a broker is unavailable.
-    pub async fn upload_again(&self) -> Result<(), ApiError> {
-        let image = self.cluster.image();
-        if image.backup().is_none() {
-            return Ok(());
-        }
-        let unchecked = |error| {
-            let message = format!("Cannot check tiered storage: {error}. Try again.");
-            ApiError::new(protocol::ErrorCode::BROKER_NOT_AVAILABLE, message)
-        };
-        self.uploader.bucket_check.accept_directory().await.map_err(unchecked)?;
-        if topic_in_tiered_storage(&self.cluster).is_some() {
-            self.check_tiers(None, true).await.map_err(unchecked)?;
-        }
-        self.cluster.change_backup(BackupChange::Invalidate(image.topics().map(|topic| topic.id).collect())).await
+    pub fn upload_again(&self) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let image = self.cluster.image();
+            if image.backup().is_none() {
+                return Ok(());
+            }
+            let unchecked = |error| {
+                let message = format!("Cannot check tiered storage: {error}. Try again.");
+                ApiError::new(protocol::ErrorCode::BROKER_NOT_AVAILABLE, message)
+            };
+            self.uploader.bucket_check.accept_directory().await.map_err(unchecked)?;
+            if topic_in_tiered_storage(&self.cluster).is_some() {
+                self.check_tiers(None, true).await.map_err(unchecked)?;
+            }
+            self.cluster.change_backup(BackupChange::Invalidate(image.topics().map(|topic| topic.id).collect())).await
+        })
     }
 
     /// Sends [`Request::CheckTiers`] to all brokers.

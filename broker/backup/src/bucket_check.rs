@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use archive::{ArchiveError, Document, PointKey, shared_key};
 use bucket::ErrorKind;
+use cluster::{Cluster, new_id};
 use futures_util::future::join_all;
+use partition::remote::RemoteStorage;
 use protocol::{ErrorCode, Uuid};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -18,8 +20,6 @@ use super::error::BackupError;
 use super::peers::{active_brokers, send_to_peer};
 use super::step::{Request, Response};
 use super::tiered_topics::find_tiered_topic;
-use cluster::{Cluster, new_id};
-use partition::remote::RemoteStorage;
 
 /// How long a refusal stands before the bucket is checked again.
 const REFUSAL_DURATION: Duration = Duration::from_secs(5);

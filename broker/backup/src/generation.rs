@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use archive::{Catalog, Generation, Origin, continued_generation_name, format_time, generation_name, is_continuation};
+use cluster::{Cluster, new_id};
+use foundation::clock::wall_ms;
+use futures_util::future::BoxFuture;
 use protocol::Uuid;
 use state::cluster::{ApiError, BackupChange, ClusterBackup, ClusterRestore, MetadataVersion};
 use tracing::{error, info, warn};
@@ -10,8 +13,6 @@ use tracing::{error, info, warn};
 use super::error::BackupError;
 use super::service::Backup;
 use super::tiered_topics::topic_in_tiered_storage;
-use foundation::clock::wall_ms;
-use cluster::{Cluster, new_id};
 
 impl Backup {
     /// Makes sure that the cluster has a generation in this bucket. Unless `is_confirmed`, also lists the bucket to look
@@ -179,16 +180,18 @@ impl Backup {
 
 /// Handles the removal of `ottla.bucket`. Compaction then no longer waits for tombstones to be uploaded, so the backup
 /// of compacted topics could not be continued later.
-pub async fn prepare_to_run_without_bucket(cluster: &Arc<Cluster>) -> Result<(), ApiError> {
-    if let Some(topic) = topic_in_tiered_storage(cluster).filter(|_| cluster.partitions().remote().is_none()) {
-        error!(%topic, "a topic has records in tiered storage, but ottla.bucket is not set; set it and restart the broker");
-    }
-    let image = cluster.image();
-    let uploaded = image.partition_backups().filter(|(_, backup)| backup.manifest.is_some());
-    let mut topic_ids: Vec<Uuid> = uploaded.map(|(id, _)| id.topic_id).collect();
-    topic_ids.dedup();
-    topic_ids.retain(|id| {
-        image.topic_by_id(*id).is_some_and(|topic| cluster.partitions().topic_config(&topic.name).compact)
-    });
-    if topic_ids.is_empty() { Ok(()) } else { cluster.change_backup(BackupChange::Invalidate(topic_ids)).await }
+pub fn prepare_to_run_without_bucket(cluster: &Arc<Cluster>) -> BoxFuture<'_, Result<(), ApiError>> {
+    Box::pin(async move {
+        if let Some(topic) = topic_in_tiered_storage(cluster).filter(|_| cluster.partitions().remote().is_none()) {
+            error!(%topic, "a topic has records in tiered storage, but ottla.bucket is not set; set it and restart the broker");
+        }
+        let image = cluster.image();
+        let uploaded = image.partition_backups().filter(|(_, backup)| backup.manifest.is_some());
+        let mut topic_ids: Vec<Uuid> = uploaded.map(|(id, _)| id.topic_id).collect();
+        topic_ids.dedup();
+        topic_ids.retain(|id| {
+            image.topic_by_id(*id).is_some_and(|topic| cluster.partitions().topic_config(&topic.name).compact)
+        });
+        if topic_ids.is_empty() { Ok(()) } else { cluster.change_backup(BackupChange::Invalidate(topic_ids)).await }
+    })
 }

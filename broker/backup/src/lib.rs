@@ -29,13 +29,12 @@ mod upload_loop;
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 pub use generation::prepare_to_run_without_bucket;
 pub use restore::{TopicRestoreRequest, restored_cluster_id};
 pub use service::Backup;
 pub use status::status_without_bucket;
 pub use tiered_retention::delete_tiered_records;
+use tokio::sync::watch;
 
 impl Backup {
     /// Starts the background tasks, which run until `stop` changes.

@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use archive::{AbortedTransaction, NewBlock};
 use bytes::Bytes;
+use partition::Partition;
+use partition::remote::BLOCK_BYTES;
 use protocol::records::batches;
 use storage::{PartitionLog, ReadError};
 
 use super::error::BackupError;
-use partition::Partition;
-use partition::remote::BLOCK_BYTES;
 
 /// The size of the batches at `offsets`. It is too small if a segment is removed meanwhile.
 pub(super) fn size_bytes(partition: &Partition, offsets: &Range<i64>) -> usize {

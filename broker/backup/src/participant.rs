@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::PartitionPoint;
+use coordinator_runtime::{CommitPause, TransactionCoordinators};
+use partition::Partition;
 use protocol::ErrorCode;
 use state::cluster::{Image, Topic};
 use tokio::sync::Mutex;
@@ -15,8 +17,6 @@ use super::error::BackupError;
 use super::slices::Uploader;
 use super::step::{Response, Stage, Step};
 use super::tails::{PartitionEnd, Tails};
-use coordinator_runtime::{CommitPause, TransactionCoordinators};
-use partition::Partition;
 
 /// How long a step waits for metadata or for the upload before it responds.
 const WAIT_MAX: Duration = Duration::from_secs(2);

@@ -1,12 +1,12 @@
 //! The brokers that take part in a backup, and the requests to them.
 
+use cluster::{Cluster, LatencyClass};
 use protocol::ErrorCode;
 use protocol::messages::backup_step::BackupStepRequest;
 use state::cluster::Image;
 
 use super::error::BackupError;
 use super::step::{Request, Response};
-use cluster::{Cluster, LatencyClass};
 
 /// The brokers that may lead partitions, by ascending ID. The first takes the restore points.
 pub(super) fn active_brokers(image: &Image) -> Vec<i32> {

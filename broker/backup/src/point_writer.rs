@@ -1,9 +1,11 @@
 //! Writes the objects of a restore point whose records are in the bucket.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::{Coverage, Document, Origin, PartitionPoint, PointKey, RestorePoint, shared_key};
+use cluster::new_id;
+use foundation::memory::blocking;
+use ordered::{CollectOrdered, OrderBy};
 use protocol::Uuid;
 use state::cluster::{BlockRef, Image, PartitionBackup, PartitionId, PointTimes, Record};
 use tokio::time::Instant;
@@ -14,8 +16,6 @@ use super::restore::saved_defaults;
 use super::service::Backup;
 use super::slices::invalidations;
 use super::tails::ROW_BYTES;
-use cluster::new_id;
-use foundation::memory::blocking;
 
 /// The most points that share their documents, all of which the loss of that one object would cost.
 const SHARING_POINTS_MAX: u32 = 60;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::clock::wall_ms;
+use partition::remote::Activity;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info};
 
@@ -10,8 +12,6 @@ use super::attempt::Attempt;
 use super::error::BackupError;
 use super::point_writer::LastPoint;
 use super::service::Backup;
-use foundation::clock::wall_ms;
-use partition::remote::Activity;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);

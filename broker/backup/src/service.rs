@@ -4,6 +4,11 @@ use std::sync::Arc;
 
 use archive::PointKey;
 use bytes::Bytes;
+use cluster::Cluster;
+use coordinator_runtime::TransactionCoordinators;
+use foundation::clock::wall_ms;
+use futures_util::future::BoxFuture;
+use partition::remote::RemoteStorage;
 use protocol::ErrorCode;
 use tokio::sync::{Mutex, watch};
 
@@ -12,10 +17,6 @@ use super::participant::Participant;
 use super::peers::{active_brokers, send_to_peer};
 use super::slices::Uploader;
 use super::step::{Request, Response};
-use foundation::clock::wall_ms;
-use cluster::Cluster;
-use coordinator_runtime::TransactionCoordinators;
-use partition::remote::RemoteStorage;
 
 /// Exists only if `ottla.bucket` or `ottla.restore.bucket` is set.
 pub struct Backup {
@@ -73,13 +74,15 @@ impl Backup {
     ///
     /// # Errors
     /// `INVALID_REQUEST` if it cannot be decoded.
-    pub async fn run_encoded_step(&self, request: &[u8]) -> Result<Bytes, ErrorCode> {
-        let request = serde_json::from_slice(request).map_err(|_| ErrorCode::INVALID_REQUEST)?;
-        if !self.is_writable() && !matches!(request, Request::Status { .. }) {
-            return Err(ErrorCode::INVALID_CONFIG);
-        }
-        let result = self.execute(&request).await;
-        serde_json::to_vec(&result).map(Bytes::from).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)
+    pub fn run_encoded_step<'a>(&'a self, request: &'a [u8]) -> BoxFuture<'a, Result<Bytes, ErrorCode>> {
+        Box::pin(async move {
+            let request = serde_json::from_slice(request).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+            if !self.is_writable() && !matches!(request, Request::Status { .. }) {
+                return Err(ErrorCode::INVALID_CONFIG);
+            }
+            let result = self.execute(&request).await;
+            serde_json::to_vec(&result).map(Bytes::from).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)
+        })
     }
 
     /// Asks for a restore point that starts after `after_ms`.

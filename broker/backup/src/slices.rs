@@ -8,6 +8,12 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, Weak};
 
 use archive::{ArchiveError, Document, Manifest, NewBlock, ObjectWriter, SliceKey};
+use cluster::{Cluster, new_id};
+use foundation::clock::{stamp_ms, wall_ms};
+use foundation::memory::blocking;
+use foundation::mutex::lock;
+use partition::remote::{BLOCK_BYTES, RemoteCounter, RemoteStorage};
+use partition::{Partition, PartitionKey, flush_all};
 use state::cluster::{BackupChange, BackupCommit, BlockRef, Image, PartitionBackup};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinSet, spawn_blocking};
@@ -16,12 +22,6 @@ use tracing::{error, info, warn};
 use super::bucket_check::BucketCheck;
 use super::error::BackupError;
 use super::log_reader::{read_block, read_failure, size_bytes};
-use foundation::clock::{stamp_ms, wall_ms};
-use cluster::{Cluster, new_id};
-use foundation::memory::blocking;
-use foundation::mutex::lock;
-use partition::{Partition, PartitionKey, flush_all};
-use partition::remote::{BLOCK_BYTES, RemoteCounter, RemoteStorage};
 
 const SLICE_MAX_BYTES: usize = 8 << 20;
 pub(super) const SLICES_PER_COMMIT: usize = 8;

@@ -4,7 +4,12 @@ use std::time::Duration;
 
 use archive::format_time;
 use client::health::backup_summary;
+use cluster::Cluster;
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
+use partition::remote::Activity;
 use protocol::messages::backup::{BackupProblem, BackupResponse};
 use tokio::time::timeout;
 
@@ -13,53 +18,51 @@ use super::restore::HOLD_KEY;
 use super::service::Backup;
 use super::step::{BrokerStatus, Request, Response};
 use super::tiered_topics::topic_in_tiered_storage;
-use foundation::clock::wall_ms;
-use cluster::Cluster;
-use foundation::mutex::lock;
-use partition::remote::Activity;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Backup {
     /// Collects the status of all brokers, and requests a restore point that starts after `point_after_ms`.
-    pub async fn describe(&self, point_after_ms: i64) -> BackupResponse {
-        let brokers = active_brokers(&self.cluster.image());
-        let statuses = join_all(brokers.iter().map(|id| self.status_of(*id, point_after_ms))).await;
-        let (image, config) = (self.cluster.image(), self.cluster.config());
-        let newest = image.backup().and_then(|backup| backup.newest_point);
-        let mut response = BackupResponse {
-            bucket: config.backup.bucket.clone().unwrap_or_default(),
-            generation: image.backup().map(|backup| backup.generation.clone()).unwrap_or_default(),
-            interval_ms: config.backup.interval.as_millis() as i64,
-            now_ms: statuses.first().map_or_else(wall_ms, |coordinator| coordinator.now_ms),
-            point_started_ms: newest.map_or(0, |point| point.started_ms),
-            point_completed_ms: newest.map_or(0, |point| point.completed_ms),
-            restoring_topics: image.restoring_topics().map(|topic| topic.name.to_string()).collect(),
-            ..Default::default()
-        };
-        response.problems.extend(key_problem(&brokers, &statuses).into_iter().chain(retention_hold(&self.cluster)));
-        let own_points: Vec<_> = statuses.iter().map(|status| status.own_point).collect();
-        for (broker_id, status) in brokers.into_iter().zip(statuses) {
-            let other = |(summary, detail)| BackupProblem { broker_id, summary, detail, ..Default::default() };
-            response.problems.extend(status.other_problems.into_iter().map(other));
-            response.uploaded_bytes += status.uploaded_bytes.cast_signed();
-            response.downloaded_bytes += status.downloaded_bytes.cast_signed();
-            response.problems.extend(status.problems.into_iter().map(|(activity, detail)| BackupProblem {
-                broker_id,
-                summary: activity.summary().to_owned(),
-                detail,
-                blocks_restore_points: activity == Activity::RestorePoints,
-                blocks_restores: activity == Activity::Restore,
-            }));
-        }
-        // The remedy is to delete a generation, which may be the one that is being read.
-        if !response.restoring_topics.is_empty() {
-            response.problems.retain(|problem| problem.summary != backup_summary::STALE_GENERATION);
-        }
-        if point_after_ms > 0 {
-            confirm_point(&mut response, &own_points, self.cluster.node_id());
-        }
-        response
+    pub fn describe(&self, point_after_ms: i64) -> BoxFuture<'_, BackupResponse> {
+        Box::pin(async move {
+            let brokers = active_brokers(&self.cluster.image());
+            let statuses = join_all(brokers.iter().map(|id| self.status_of(*id, point_after_ms))).await;
+            let (image, config) = (self.cluster.image(), self.cluster.config());
+            let newest = image.backup().and_then(|backup| backup.newest_point);
+            let mut response = BackupResponse {
+                bucket: config.backup.bucket.clone().unwrap_or_default(),
+                generation: image.backup().map(|backup| backup.generation.clone()).unwrap_or_default(),
+                interval_ms: config.backup.interval.as_millis() as i64,
+                now_ms: statuses.first().map_or_else(wall_ms, |coordinator| coordinator.now_ms),
+                point_started_ms: newest.map_or(0, |point| point.started_ms),
+                point_completed_ms: newest.map_or(0, |point| point.completed_ms),
+                restoring_topics: image.restoring_topics().map(|topic| topic.name.to_string()).collect(),
+                ..Default::default()
+            };
+            response.problems.extend(key_problem(&brokers, &statuses).into_iter().chain(retention_hold(&self.cluster)));
+            let own_points: Vec<_> = statuses.iter().map(|status| status.own_point).collect();
+            for (broker_id, status) in brokers.into_iter().zip(statuses) {
+                let other = |(summary, detail)| BackupProblem { broker_id, summary, detail, ..Default::default() };
+                response.problems.extend(status.other_problems.into_iter().map(other));
+                response.uploaded_bytes += status.uploaded_bytes.cast_signed();
+                response.downloaded_bytes += status.downloaded_bytes.cast_signed();
+                response.problems.extend(status.problems.into_iter().map(|(activity, detail)| BackupProblem {
+                    broker_id,
+                    summary: activity.summary().to_owned(),
+                    detail,
+                    blocks_restore_points: activity == Activity::RestorePoints,
+                    blocks_restores: activity == Activity::Restore,
+                }));
+            }
+            // The remedy is to delete a generation, which may be the one that is being read.
+            if !response.restoring_topics.is_empty() {
+                response.problems.retain(|problem| problem.summary != backup_summary::STALE_GENERATION);
+            }
+            if point_after_ms > 0 {
+                confirm_point(&mut response, &own_points, self.cluster.node_id());
+            }
+            response
+        })
     }
 
     pub(super) fn own_status(&self) -> BrokerStatus {

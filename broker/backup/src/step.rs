@@ -1,10 +1,9 @@
 //! The messages with which brokers take a restore point together. Brokers of different releases exchange them.
 
 use archive::{KeyId, PartitionPoint};
+use partition::remote::Activity;
 use serde::{Deserialize, Serialize};
 use state::cluster::{OFFSETS_TOPIC, PartitionId, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-
-use partition::remote::Activity;
 
 /// The order in which the ends of the partitions are noted. Records only refer to records of later stages that were
 /// committed before them, so a group is never ahead of the data, and the data never lacks its schemas.

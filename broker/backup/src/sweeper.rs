@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{Catalog, Expiry, LATEST, PointKey, format_time, generation_time_ms};
+use partition::remote::Activity;
 use state::cluster::{BackupChange, ClusterBackup, MetadataVersion};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::error::BackupError;
 use super::service::Backup;
-use partition::remote::Activity;
 
 /// The longest time between sweeps. Each lists the whole generation.
 const INTERVAL_MAX: Duration = Duration::from_secs(6 * 60 * 60);

@@ -4,13 +4,18 @@
 //! broker's other partitions, so the number of requests follows the bytes and not the partitions. Only restore points
 //! refer to tails, and a new leader uploads them again.
 
-use ordered::OrderBy;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{Coverage, Extent, ObjectWriter, PartitionPoint, shared_key};
+use cluster::new_id;
+use foundation::clock::stamp_ms;
+use foundation::memory::blocking;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use ordered::OrderBy;
+use partition::remote::BLOCK_BYTES;
+use partition::{CompactionPause, Partition, PartitionKey};
 use state::cluster::PartitionBackup;
 use storage::ReadError;
 use tokio::sync::OwnedSemaphorePermit;
@@ -21,11 +26,6 @@ use super::error::BackupError;
 use super::log_reader::{read_block, read_failure, size_bytes};
 use super::slices::{UploadGoal, Uploader, committed, invalidations, reconcile};
 use super::upload_loop::CONCURRENT_PARTITIONS;
-use cluster::new_id;
-use foundation::clock::stamp_ms;
-use foundation::memory::blocking;
-use partition::remote::BLOCK_BYTES;
-use partition::{CompactionPause, Partition, PartitionKey};
 
 /// An older tail is uploaded again, because its objects also keep the deleted records of other partitions in the bucket.
 const TAIL_AGE_MAX: Duration = Duration::from_secs(6 * 60 * 60);

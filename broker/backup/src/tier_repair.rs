@@ -9,7 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{Extent, ExtentCursor, Manifest, SliceKey};
+use cluster::new_id;
+use foundation::clock::stamp_ms;
+use foundation::memory::blocking;
+use foundation::mutex::lock;
 use futures_util::{StreamExt, stream};
+use partition::remote::{Activity, BLOCK_BYTES};
+use partition::{Partition, PartitionKey, TierCheck};
 use protocol::ErrorCode;
 use state::cluster::{BackupChange, BackupCommit, PartitionBackup, PartitionId};
 use tokio::task::spawn_blocking;
@@ -20,12 +26,6 @@ use super::error::BackupError;
 use super::log_reader::size_bytes;
 use super::service::Backup;
 use super::slices::{SLICES_PER_COMMIT, Uploader, committed, put_slice, read_slice};
-use foundation::clock::stamp_ms;
-use cluster::new_id;
-use foundation::memory::blocking;
-use foundation::mutex::lock;
-use partition::{Partition, PartitionKey, TierCheck};
-use partition::remote::{Activity, BLOCK_BYTES};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Each may hold a block in memory.

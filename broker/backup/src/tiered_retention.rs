@@ -6,6 +6,11 @@
 use std::sync::Arc;
 
 use archive::{Extent, ExtentCursor};
+use cluster::Cluster;
+use foundation::disk_pool::{self, WriterClass};
+use foundation::memory::blocking;
+use partition::remote::{Activity, RemoteCounter};
+use partition::{Partition, Trim};
 use protocol::ErrorCode;
 use state::cluster::{BackupChange, PartitionBackup};
 use tokio::sync::MutexGuard;
@@ -14,11 +19,6 @@ use tokio::time::sleep;
 use super::error::BackupError;
 use super::log_reader::size_bytes;
 use super::slices::Uploader;
-use cluster::Cluster;
-use foundation::disk_pool::{self, WriterClass};
-use foundation::memory::blocking;
-use partition::{Partition, Trim};
-use partition::remote::{Activity, RemoteCounter};
 
 pub(super) async fn run(uploader: Arc<Uploader>) {
     let (cluster, remote) = (&uploader.cluster, &uploader.remote);

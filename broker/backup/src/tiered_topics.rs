@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use state::cluster::PartitionBackup;
-
 use cluster::Cluster;
+use state::cluster::PartitionBackup;
 
 /// Returns a topic that has records in tiered storage.
 pub(super) fn topic_in_tiered_storage(cluster: &Cluster) -> Option<Arc<str>> {

@@ -4,7 +4,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::clock::stamp_ms;
+use foundation::memory::blocking;
 use futures_util::{StreamExt, stream};
+use partition::remote::{Activity, BLOCK_BYTES};
+use partition::{Partition, PartitionKey};
 use state::cluster::PartitionBackup;
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -12,10 +16,6 @@ use tracing::{debug, warn};
 use super::error::BackupError;
 use super::log_reader::size_bytes;
 use super::slices::{UploadGoal, Uploader, committed};
-use foundation::clock::stamp_ms;
-use foundation::memory::blocking;
-use partition::{Partition, PartitionKey};
-use partition::remote::{Activity, BLOCK_BYTES};
 
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// How many partitions are worked on at once. The uploader limits the slices in memory.

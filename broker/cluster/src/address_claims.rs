@@ -5,12 +5,14 @@
 //! separate cluster. So does a joined node that is started without its directory and without `--join`. The other brokers
 //! therefore keep checking the addresses of brokers that are down. `stray_standalone.rs` is the other side.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ClientError, Connection};
+use config::BrokerConfig;
+use futures_util::future::BoxFuture;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::MetadataRequest;
 use protocol::messages::fence_standalone::{FenceStandaloneRequest, FenceStandaloneResponse};
@@ -25,7 +27,6 @@ use tracing::{error, warn};
 use super::peers::Peers;
 use super::stray_standalone::proof_message;
 use super::{Cluster, PeerCredentials};
-use config::BrokerConfig;
 
 /// Short, because a standalone node waits only briefly for a claim before it accepts writes (`write_gate.rs`).
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
@@ -71,35 +72,37 @@ pub fn claim_addresses_while_starting(config: &BrokerConfig, claims: &AddressCla
 }
 
 /// Checks the addresses of brokers that are down, until `stop` changes.
-pub async fn fence_stray_standalones(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let Some(controller_address) = cluster.quorum.controller_address() else { return };
-    let (claims, recovery_id) = (cluster.quorum.address_claims().clone(), cluster.quorum.recovery_id().to_owned());
-    let (mut images, mut exits) = (cluster.applied_images(), claims.exits());
-    let claimant =
-        Arc::new(Claimant { peers: cluster.peers.unshared(), claims, secret: cluster.config().peer_secret() });
-    // The key has the broker's epoch, because a broker that registers again may have another address.
-    let (mut tasks, mut watched) = (JoinSet::new(), BTreeMap::<(i32, i64), AbortHandle>::new());
-    loop {
-        let image = Arc::clone(&images.borrow_and_update());
-        let suspects = cluster.suspect_brokers(&image, &exits.borrow_and_update());
-        watched.extract_if(.., |key, _| !suspects.contains(key)).for_each(|(_, task)| task.abort());
-        while tasks.try_join_next().is_some() {}
-        for key @ (broker_id, _) in suspects {
-            let Some(broker) = image.broker(broker_id).filter(|_| !watched.contains_key(&key)) else { continue };
-            let (image, controller_address) = (Arc::clone(&image), controller_address.clone());
-            let view = ClusterView { image, recovery_id: recovery_id.clone(), controller_address };
-            watched.insert(
-                key,
-                tasks.spawn(Arc::clone(&claimant).watch(view, Arc::new(BrokerRegistration::clone(broker)))),
-            );
+pub fn fence_stray_standalones(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let Some(controller_address) = cluster.quorum.controller_address() else { return };
+        let (claims, recovery_id) = (cluster.quorum.address_claims().clone(), cluster.quorum.recovery_id().to_owned());
+        let (mut images, mut exits) = (cluster.applied_images(), claims.exits());
+        let claimant =
+            Arc::new(Claimant { peers: cluster.peers.unshared(), claims, secret: cluster.config().peer_secret() });
+        // The key has the broker's epoch, because a broker that registers again may have another address.
+        let (mut tasks, mut watched) = (JoinSet::new(), BTreeMap::<(i32, i64), AbortHandle>::new());
+        loop {
+            let image = Arc::clone(&images.borrow_and_update());
+            let suspects = cluster.suspect_brokers(&image, &exits.borrow_and_update());
+            watched.extract_if(.., |key, _| !suspects.contains(key)).for_each(|(_, task)| task.abort());
+            while tasks.try_join_next().is_some() {}
+            for key @ (broker_id, _) in suspects {
+                let Some(broker) = image.broker(broker_id).filter(|_| !watched.contains_key(&key)) else { continue };
+                let (image, controller_address) = (Arc::clone(&image), controller_address.clone());
+                let view = ClusterView { image, recovery_id: recovery_id.clone(), controller_address };
+                watched.insert(
+                    key,
+                    tasks.spawn(Arc::clone(&claimant).watch(view, Arc::new(BrokerRegistration::clone(broker)))),
+                );
+            }
+            tokio::select! {
+                changed = images.changed() => if changed.is_err() { return },
+                _ = exits.changed() => {}
+                () = sleep(SLOW_CHECK_INTERVAL) => {}
+                _ = stop.changed() => return,
+            }
         }
-        tokio::select! {
-            changed = images.changed() => if changed.is_err() { return },
-            _ = exits.changed() => {}
-            () = sleep(SLOW_CHECK_INTERVAL) => {}
-            _ = stop.changed() => return,
-        }
-    }
+    })
 }
 
 impl Cluster {

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use client::health::{CLOCK_REMEDY, duration};
+use foundation::clock::Comparison;
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 use super::Cluster;
-use foundation::clock::Comparison;
-use foundation::mutex::lock;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Nodes do not start at the same time, so the lack of their clocks is reported only after this long.
@@ -20,20 +21,23 @@ const UNCONFIRMED_GRACE: Duration = Duration::from_secs(30);
 
 impl Cluster {
     /// Compares the clocks now, so that this node's first timestamps are right, and then until `stop` changes.
-    pub async fn start_clock_check(self: &Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let dirs = self.partitions().dirs().iter();
-        let last_write_ms = foundation::memory::blocking(|| dirs.filter_map(|dir| last_write_ms(dir.log_dir.path())).max());
-        self.partitions().expiry_clock().await_peers(last_write_ms);
-        let (cluster, mut confirmed_at) = (Arc::clone(self), Instant::now());
-        cluster.check_clock(&mut confirmed_at).await;
-        tokio::spawn(async move {
-            loop {
-                tokio::select! {
-                    () = sleep(INTERVAL) => cluster.check_clock(&mut confirmed_at).await,
-                    _ = stop.changed() => return,
+    pub fn start_clock_check(self: &Arc<Self>, mut stop: watch::Receiver<bool>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let dirs = self.partitions().dirs().iter();
+            let last_write_ms =
+                foundation::memory::blocking(|| dirs.filter_map(|dir| last_write_ms(dir.log_dir.path())).max());
+            self.partitions().expiry_clock().await_peers(last_write_ms);
+            let (cluster, mut confirmed_at) = (Arc::clone(self), Instant::now());
+            cluster.check_clock(&mut confirmed_at).await;
+            tokio::spawn(async move {
+                loop {
+                    tokio::select! {
+                        () = sleep(INTERVAL) => cluster.check_clock(&mut confirmed_at).await,
+                        _ = stop.changed() => return,
+                    }
                 }
-            }
-        });
+            });
+        })
     }
 
     /// Why nothing expires on this node, if its clock is not trusted.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use state::cluster::{Image, Removal};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat, TargetState};
@@ -40,45 +41,51 @@ impl ControllerSession {
 
     /// Asks the controller to unfence this broker, and waits until the metadata image that requests use shows it as
     /// unfenced.
-    pub async fn unfence(&self, cluster: &Cluster) {
-        self.target_state.send_replace(TargetState::Active);
-        let mut images = cluster.applied_images();
-        // Cannot fail: `cluster` owns the sender and outlives this call.
-        let _ = images.wait_for(|image| is_serving(image, cluster)).await;
+    pub fn unfence<'a>(&'a self, cluster: &'a Cluster) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.target_state.send_replace(TargetState::Active);
+            let mut images = cluster.applied_images();
+            // Cannot fail: `cluster` owns the sender and outlives this call.
+            let _ = images.wait_for(|image| is_serving(image, cluster)).await;
+        })
     }
 
     /// Performs a controlled shutdown. The broker keeps serving its partitions while their leadership moves.
-    pub async fn controlled_shutdown(&self, cluster: &Cluster) {
-        let (started, mut last_response) = (Instant::now(), self.last_response.clone());
-        self.target_state.send_replace(TargetState::Shutdown);
-        let session_timeout = Duration::from_millis(cluster.config().session_timeout_ms);
-        let shutdown = async {
-            loop {
-                // Give up if no heartbeat response arrives for a whole session timeout. That means the entire cluster
-                // is stopping, so no node can take over the partitions.
-                match timeout(session_timeout, last_response.changed()).await {
-                    Ok(Ok(()))
-                        if last_response.borrow().is_some_and(|(last_response, _)| last_response.should_shut_down) =>
-                    {
-                        return true;
+    pub fn controlled_shutdown<'a>(&'a self, cluster: &'a Cluster) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let (started, mut last_response) = (Instant::now(), self.last_response.clone());
+            self.target_state.send_replace(TargetState::Shutdown);
+            let session_timeout = Duration::from_millis(cluster.config().session_timeout_ms);
+            let shutdown = async {
+                loop {
+                    // Give up if no heartbeat response arrives for a whole session timeout. That means the entire cluster
+                    // is stopping, so no node can take over the partitions.
+                    match timeout(session_timeout, last_response.changed()).await {
+                        Ok(Ok(()))
+                            if last_response
+                                .borrow()
+                                .is_some_and(|(last_response, _)| last_response.should_shut_down) =>
+                        {
+                            return true;
+                        }
+                        Ok(Ok(())) => {}
+                        Ok(Err(_)) | Err(_) => return false,
                     }
-                    Ok(Ok(())) => {}
-                    Ok(Err(_)) | Err(_) => return false,
+                }
+            };
+            let elapsed_ms = |started: Instant| started.elapsed().as_millis() as u64;
+            match timeout_at(started + CONTROLLED_SHUTDOWN_TIMEOUT, shutdown).await {
+                Ok(true) => {
+                    info!(ms = elapsed_ms(started), "controlled shutdown completed: leadership moved to other brokers")
+                }
+                Ok(false) | Err(_) => {
+                    warn!(
+                        ms = elapsed_ms(started),
+                        "controlled shutdown did not complete; stopping before leadership has moved to other brokers"
+                    );
                 }
             }
-        };
-        let elapsed_ms = |started: Instant| started.elapsed().as_millis() as u64;
-        match timeout_at(started + CONTROLLED_SHUTDOWN_TIMEOUT, shutdown).await {
-            Ok(true) => {
-                info!(ms = elapsed_ms(started), "controlled shutdown completed: leadership moved to other brokers")
-            }
-            Ok(false) | Err(_) => {
-                warn!(
-                    ms = elapsed_ms(started),
-                    "controlled shutdown did not complete; stopping before leadership has moved to other brokers"
-                );
-            }
-        }
+        })
     }
 
     /// Resolves with the reason when this broker must exit.

@@ -3,12 +3,14 @@
 //! An error in the file is logged but does not fail readiness, because that would take all other topics out of service
 //! too.
 
-use ordered::CollectOrdered;
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::sync::Arc;
 
 use config_files::{Change, DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
+use foundation::error::not_committed;
+use futures_util::future::BoxFuture;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use replica_planner::change_replication_factor;
 use state::cluster::{
@@ -19,7 +21,6 @@ use tracing::{error, info};
 
 use super::topic_admin::layout;
 use super::{Cluster, replica_layout};
-use foundation::error::not_committed;
 
 /// The maximum total size of the topics files, equal to the size limit of a Kubernetes ConfigMap.
 const FILES_MAX_BYTES: u64 = 1 << 20;
@@ -28,36 +29,40 @@ const USE_BROKER_DEFAULT: i16 = -1;
 
 impl Cluster {
     /// Applies `ottla.topics.file`, if set. Logs each topic that fails and continues with the rest.
-    pub async fn apply_declared_topics(self: &Arc<Self>) {
-        let Some(path) = self.config_source().get("ottla.topics.file").map(|path| path.value.clone()) else { return };
-        let parsed = match read_declarations(path.clone()).await {
-            Ok(parsed) => parsed,
-            Err(problem) => {
-                error!("failed to read ottla.topics.file; no topics were created: {problem}");
+    pub fn apply_declared_topics(self: &Arc<Self>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Some(path) = self.config_source().get("ottla.topics.file").map(|path| path.value.clone()) else {
                 return;
-            }
-        };
-        let (mut unchanged, mut failed) = (0, 0);
-        for parsed in parsed {
-            match parsed {
-                ParsedTopic::Topic(topic) => match apply_topic_idempotently(self, &topic).await {
-                    Ok(changed) => unchanged += usize::from(!changed),
-                    Err(problem) => {
-                        failed += 1;
-                        error!(topic = topic.name, "{}: {problem}", topic.location);
-                    }
-                },
-                ParsedTopic::Invalid { description, location, reason } => {
-                    failed += 1;
-                    error!("{location}: {description}: {reason}");
+            };
+            let parsed = match read_declarations(path.clone()).await {
+                Ok(parsed) => parsed,
+                Err(problem) => {
+                    error!("failed to read ottla.topics.file; no topics were created: {problem}");
+                    return;
                 }
-                ParsedTopic::Skipped { description, location } => info!("{location}: skipped: {description}"),
+            };
+            let (mut unchanged, mut failed) = (0, 0);
+            for parsed in parsed {
+                match parsed {
+                    ParsedTopic::Topic(topic) => match apply_topic_idempotently(self, &topic).await {
+                        Ok(changed) => unchanged += usize::from(!changed),
+                        Err(problem) => {
+                            failed += 1;
+                            error!(topic = topic.name, "{}: {problem}", topic.location);
+                        }
+                    },
+                    ParsedTopic::Invalid { description, location, reason } => {
+                        failed += 1;
+                        error!("{location}: {description}: {reason}");
+                    }
+                    ParsedTopic::Skipped { description, location } => info!("{location}: skipped: {description}"),
+                }
             }
-        }
-        match failed {
-            0 => info!(path, unchanged, failed, "applied ottla.topics.file"),
-            _ => info!(path, unchanged, failed, "applied ottla.topics.file with errors"),
-        }
+            match failed {
+                0 => info!(path, unchanged, failed, "applied ottla.topics.file"),
+                _ => info!(path, unchanged, failed, "applied ottla.topics.file with errors"),
+            }
+        })
     }
 }
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use raft::{Quorum, QuorumChange};
 use state::cluster::{ApiError, MetadataVersion};
 use tokio::sync::watch;
@@ -22,12 +23,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// If a member's release lacks the version, or there is no active controller.
-pub async fn raise_metadata_version(
-    quorum: &Quorum,
+pub fn raise_metadata_version<'a>(
+    quorum: &'a Quorum,
     version: MetadataVersion,
-    reason: &str,
-) -> Result<(), ApiError> {
-    raise(quorum, QuorumChange::RaiseMetadataVersionUrgently, version, reason).await
+    reason: &'a str,
+) -> BoxFuture<'a, Result<(), ApiError>> {
+    Box::pin(async move { raise(quorum, QuorumChange::RaiseMetadataVersionUrgently, version, reason).await })
 }
 
 async fn raise(
@@ -55,16 +56,18 @@ impl Cluster {
     ///
     /// # Errors
     /// If a member is down or runs an older release, or there is no active controller.
-    pub async fn require_metadata_version(
-        self: &Arc<Self>,
+    pub fn require_metadata_version<'a>(
+        self: &'a Arc<Self>,
         version: MetadataVersion,
-        reason: &str,
-    ) -> Result<(), ApiError> {
-        if self.image().metadata_version() < version {
-            raise(self.quorum(), QuorumChange::RaiseMetadataVersion, version, reason).await?;
-            self.apply_latest_image().await;
-        }
-        Ok(())
+        reason: &'a str,
+    ) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            if self.image().metadata_version() < version {
+                raise(self.quorum(), QuorumChange::RaiseMetadataVersion, version, reason).await?;
+                self.apply_latest_image().await;
+            }
+            Ok(())
+        })
     }
 
     /// Whether this node is the active controller, and every member is running a release with the latest version.
@@ -76,31 +79,33 @@ impl Cluster {
 
 /// Finalizes the upgrade once this node, as the active controller, has seen all members run with the latest version for
 /// `ottla.upgrade.finalize.delay.ms`. Returns when the upgrade is finalized or `stop` changes.
-pub async fn finalize_after_delay(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let is_pending = || cluster.image().metadata_version() < MetadataVersion::LATEST;
-    if is_pending() {
-        info!(
-            metadata_version = cluster.image().metadata_version().0,
-            supported = MetadataVersion::LATEST.0,
-            "the upgrade is not finalized, so it can still be rolled back; finalize it with kafka-features upgrade"
-        );
-    }
-    let work = async {
-        let mut supported_since = None;
-        while is_pending() {
-            supported_since = cluster.may_finalize().await.then(|| supported_since.unwrap_or_else(Instant::now));
-            let delay = cluster.config().upgrade_finalize_delay();
-            let is_due = supported_since.zip(delay).is_some_and(|(since, delay)| since.elapsed() >= delay);
-            if is_due {
-                let reason = "ottla.upgrade.finalize.delay.ms has passed";
-                // A failure is retried in the next iteration.
-                let _ = cluster.require_metadata_version(MetadataVersion::LATEST, reason).await;
-            }
-            sleep(CHECK_INTERVAL).await;
+pub fn finalize_after_delay(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let is_pending = || cluster.image().metadata_version() < MetadataVersion::LATEST;
+        if is_pending() {
+            info!(
+                metadata_version = cluster.image().metadata_version().0,
+                supported = MetadataVersion::LATEST.0,
+                "the upgrade is not finalized, so it can still be rolled back; finalize it with kafka-features upgrade"
+            );
         }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stop.changed() => {}
-    }
+        let work = async {
+            let mut supported_since = None;
+            while is_pending() {
+                supported_since = cluster.may_finalize().await.then(|| supported_since.unwrap_or_else(Instant::now));
+                let delay = cluster.config().upgrade_finalize_delay();
+                let is_due = supported_since.zip(delay).is_some_and(|(since, delay)| since.elapsed() >= delay);
+                if is_due {
+                    let reason = "ottla.upgrade.finalize.delay.ms has passed";
+                    // A failure is retried in the next iteration.
+                    let _ = cluster.require_metadata_version(MetadataVersion::LATEST, reason).await;
+                }
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = work => {}
+            _ = stop.changed() => {}
+        }
+    })
 }

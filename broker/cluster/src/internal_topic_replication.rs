@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::Roles;
+use futures_util::future::BoxFuture;
 use state::cluster::{
     Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image, MetadataVersion, OFFSETS_TOPIC,
     PartitionId, Reassignment, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic,
@@ -18,7 +20,6 @@ use tracing::{info, warn};
 
 use super::Cluster;
 use super::topic_admin::{FAULT_TOLERANT_BROKERS, SCHEMAS_REPLICATION_FACTOR};
-use config::Roles;
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// The delay after each proposal, so that a persistent failure does not flood the metadata log.
@@ -26,26 +27,29 @@ const BACKOFF: Duration = Duration::from_millis(200);
 
 /// Raises the replication of internal topics until `stop` changes. Only the active broker with the lowest id proposes
 /// changes.
-pub async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut images = cluster.applied_images();
-    let work = async {
-        loop {
-            let image = Arc::clone(&images.borrow_and_update());
-            let lowest = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).min();
-            let may_act = lowest == Some(cluster.node_id());
-            if may_act
-                && (cluster.quorum.has_node_on_probation() || cluster.raise_internal_topic_replication(&image).await)
-            {
-                sleep(BACKOFF).await;
-            } else if images.changed().await.is_err() {
-                return;
+pub fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut images = cluster.applied_images();
+        let work = async {
+            loop {
+                let image = Arc::clone(&images.borrow_and_update());
+                let lowest = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).min();
+                let may_act = lowest == Some(cluster.node_id());
+                if may_act
+                    && (cluster.quorum.has_node_on_probation()
+                        || cluster.raise_internal_topic_replication(&image).await)
+                {
+                    sleep(BACKOFF).await;
+                } else if images.changed().await.is_err() {
+                    return;
+                }
             }
+        };
+        tokio::select! {
+            () = work => {}
+            _ = stop.changed() => {}
         }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stop.changed() => {}
-    }
+    })
 }
 
 impl Cluster {
@@ -96,27 +100,29 @@ impl Cluster {
     ///
     /// Kafka reads this setting on each broker, so deployments with separate controllers set it only on the brokers. In
     /// Ottla, leaders and the controller must agree on the value and read it from the metadata log.
-    pub async fn publish_min_isr(self: &Arc<Self>) {
-        let local_min_isr = self.config_source.get(MIN_ISR).and_then(|setting| setting.value.parse::<usize>().ok());
-        let Some(local_min_isr) = local_min_isr.filter(|_| self.config().roles() == Roles::Broker) else { return };
-        let image = self.image();
-        let effective = image.min_insync_replicas("");
-        if local_min_isr == effective {
-            return;
-        }
-        if image.configs(&ConfigResource::DefaultBroker).is_some_and(|configs| configs.contains_key(MIN_ISR)) {
-            warn!(
-                "{MIN_ISR}={local_min_isr} on this broker is overridden by the cluster-wide default {effective}; change that with \
-                 kafka-configs --entity-type brokers --entity-default"
-            );
-            return;
-        }
-        match self.propose(set_min_isr(ConfigResource::DefaultBroker, local_min_isr)).await {
-            Ok(_) => info!("{MIN_ISR}={local_min_isr} of this broker is now the cluster-wide default"),
-            Err(error) => {
-                warn!(%error, "failed to make {MIN_ISR}={local_min_isr} the cluster-wide default; set it on the controllers")
+    pub fn publish_min_isr(self: &Arc<Self>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let local_min_isr = self.config_source.get(MIN_ISR).and_then(|setting| setting.value.parse::<usize>().ok());
+            let Some(local_min_isr) = local_min_isr.filter(|_| self.config().roles() == Roles::Broker) else { return };
+            let image = self.image();
+            let effective = image.min_insync_replicas("");
+            if local_min_isr == effective {
+                return;
             }
-        }
+            if image.configs(&ConfigResource::DefaultBroker).is_some_and(|configs| configs.contains_key(MIN_ISR)) {
+                warn!(
+                    "{MIN_ISR}={local_min_isr} on this broker is overridden by the cluster-wide default {effective}; change that with \
+                 kafka-configs --entity-type brokers --entity-default"
+                );
+                return;
+            }
+            match self.propose(set_min_isr(ConfigResource::DefaultBroker, local_min_isr)).await {
+                Ok(_) => info!("{MIN_ISR}={local_min_isr} of this broker is now the cluster-wide default"),
+                Err(error) => {
+                    warn!(%error, "failed to make {MIN_ISR}={local_min_isr} the cluster-wide default; set it on the controllers")
+                }
+            }
+        })
     }
 }
 

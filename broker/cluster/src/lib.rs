@@ -30,47 +30,46 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use access::authz::{AccessControl, Caller};
+use access::quota::Quotas;
+pub use address_claims::{claim_addresses_while_starting, fence_stray_standalones};
 use arc_swap::Guard;
 use bytes::Bytes;
 use client::ClientError;
-use protocol::ErrorCode;
-use protocol::messages::EnvelopeResponse;
-use raft::{InitialQuorum, Quorum, QuorumChange};
-use state::cluster::{AclBinding, ApiError, BackupChange, BrokerIncarnation, Command, CommandResult, Image};
-use tokio::sync::watch;
-use tokio::time::timeout;
-use tracing::{error, warn};
-
-use access::authz::{AccessControl, Caller};
 use config::{BrokerConfig, ConfigSource, Limits};
+pub use controller_session::ControllerSession;
+pub use finalization::{finalize_after_delay, raise_metadata_version};
 use foundation::disk_pool::{self, WriterClass};
 use foundation::error::propose_error_code;
 use foundation::instruments::Counter;
 use foundation::memory::{BudgetSizes, Memory};
 use foundation::mutex::lock;
-use partition::Partitions;
-use access::quota::Quotas;
-use telemetry::Telemetry;
-use join_requests::{JoinRequests, UnconfirmedClaims};
-use metadata_budget::MetadataBudget;
-use peers::Peers;
-use producer_ids::ProducerIds;
-use write_gate::WriteGate;
-
-pub use address_claims::{claim_addresses_while_starting, fence_stray_standalones};
-pub use controller_session::ControllerSession;
-pub use finalization::{finalize_after_delay, raise_metadata_version};
+use futures_util::future::BoxFuture;
 pub use internal_topic_replication::replicate_internal_topics;
 pub use join_requests::{JoinRequest, UnconfirmedClaim};
+use join_requests::{JoinRequests, UnconfirmedClaims};
+use metadata_budget::MetadataBudget;
+use partition::Partitions;
 pub use peer_credentials::PeerCredentials;
+use peers::Peers;
 pub use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};
+use producer_ids::ProducerIds;
+use protocol::ErrorCode;
+use protocol::messages::EnvelopeResponse;
+use raft::{InitialQuorum, Quorum, QuorumChange};
 pub use random_id::{new_id, random_uuid};
 pub use replica_automation::automate_replicas;
 pub use replica_layout::replica_layout;
 pub use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
+use state::cluster::{AclBinding, ApiError, BackupChange, BrokerIncarnation, Command, CommandResult, Image};
 pub use stray_standalone::{StoredFence, take_stored_fence};
+use telemetry::Telemetry;
 pub use token_expiry::remove_expired_tokens;
+use tokio::sync::watch;
+use tokio::time::timeout;
 pub use topic_admin::follows_default_factor;
+use tracing::{error, warn};
+use write_gate::WriteGate;
 
 /// How long a broker waits, on a new cluster's first start, for all brokers to register.
 const BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -219,10 +218,12 @@ impl Cluster {
     ///
     /// # Errors
     /// The reason for a refusal, with its remedy.
-    pub async fn change_quorum(self: &Arc<Self>, change: QuorumChange) -> Result<(), ApiError> {
-        self.quorum.change(change).await?;
-        self.apply_latest_image().await;
-        Ok(())
+    pub fn change_quorum(self: &Arc<Self>, change: QuorumChange) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            self.quorum.change(change).await?;
+            self.apply_latest_image().await;
+            Ok(())
+        })
     }
 
     /// Forwards a client's request to another broker.
@@ -243,41 +244,45 @@ impl Cluster {
     ///
     /// # Errors
     /// A Kafka error code if the quorum cannot accept the command now.
-    pub async fn propose(self: &Arc<Self>, command: Command) -> Result<CommandResult, ErrorCode> {
-        // Only a node without `ottla.restore` serves clients this early. Its topics would take the restored topics' names.
-        if let Command::CreateTopics(topics) = &command
-            && self.quorum.image().backup().is_some_and(|backup| backup.restore.is_some())
-        {
-            let error = ApiError::new(ErrorCode::NOT_CONTROLLER, "The cluster is being restored. Try again later.");
-            return Ok(CommandResult::Items(vec![Err(error); topics.len()]));
-        }
-        let _creating = match self.exclude_case_collisions(&command).await {
-            Ok(creating) => creating,
-            Err(rejected) => return Ok(rejected),
-        };
-        let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
-            Ok(reserved) => reserved,
-            Err(rejected) => return Ok(rejected),
-        };
-        let result = self.quorum.propose(command).await.map_err(|error| propose_error_code(&error))?;
-        self.apply_latest_image().await;
-        Ok(result)
+    pub fn propose(self: &Arc<Self>, command: Command) -> BoxFuture<'_, Result<CommandResult, ErrorCode>> {
+        Box::pin(async move {
+            // Only a node without `ottla.restore` serves clients this early. Its topics would take the restored topics' names.
+            if let Command::CreateTopics(topics) = &command
+                && self.quorum.image().backup().is_some_and(|backup| backup.restore.is_some())
+            {
+                let error = ApiError::new(ErrorCode::NOT_CONTROLLER, "The cluster is being restored. Try again later.");
+                return Ok(CommandResult::Items(vec![Err(error); topics.len()]));
+            }
+            let _creating = match self.exclude_case_collisions(&command).await {
+                Ok(creating) => creating,
+                Err(rejected) => return Ok(rejected),
+            };
+            let _reserved = match self.metadata_budget.reserve(&self.image(), &command) {
+                Ok(reserved) => reserved,
+                Err(rejected) => return Ok(rejected),
+            };
+            let result = self.quorum.propose(command).await.map_err(|error| propose_error_code(&error))?;
+            self.apply_latest_image().await;
+            Ok(result)
+        })
     }
 
     /// Changes the state of the backup.
     ///
     /// # Errors
     /// If the change is rejected, or the quorum is unavailable.
-    pub async fn change_backup(self: &Arc<Self>, change: BackupChange) -> Result<(), ApiError> {
-        Box::pin(self.propose_single(Command::ChangeBackup(change))).await
+    pub fn change_backup(self: &Arc<Self>, change: BackupChange) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move { Box::pin(self.propose_single(Command::ChangeBackup(change))).await })
     }
 
     /// Applies every metadata change that was committed before this call, by committing a command without effect.
     ///
     /// # Errors
     /// If the quorum is unavailable.
-    pub async fn refresh_metadata(self: &Arc<Self>) -> Result<(), ApiError> {
-        Box::pin(self.propose_single(Command::RaiseMetadataVersion(self.image().metadata_version()))).await
+    pub fn refresh_metadata(self: &Arc<Self>) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            Box::pin(self.propose_single(Command::RaiseMetadataVersion(self.image().metadata_version()))).await
+        })
     }
 
     /// Allocates an unused producer id.
@@ -289,16 +294,18 @@ impl Cluster {
     }
 
     /// Applies the newest metadata image to all components. Requests see the new state once this returns.
-    pub async fn apply_latest_image(self: &Arc<Self>) {
-        let cluster = Arc::clone(self);
-        // An error here means that the closure panicked. It is ignored, because the panic hook has already reported it.
-        let any_deleted =
-            disk_pool::run(WriterClass::Administrators, move || cluster.apply_latest_image_blocking()).await;
-        if any_deleted.unwrap_or(false) {
-            // Removing large files is slow, so it runs in the background.
-            let partitions = Arc::clone(&self.partitions);
-            tokio::task::spawn_blocking(move || partitions.remove_deleted());
-        }
+    pub fn apply_latest_image(self: &Arc<Self>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let cluster = Arc::clone(self);
+            // An error here means that the closure panicked. It is ignored, because the panic hook has already reported it.
+            let any_deleted =
+                disk_pool::run(WriterClass::Administrators, move || cluster.apply_latest_image_blocking()).await;
+            if any_deleted.unwrap_or(false) {
+                // Removing large files is slow, so it runs in the background.
+                let partitions = Arc::clone(&self.partitions);
+                tokio::task::spawn_blocking(move || partitions.remove_deleted());
+            }
+        })
     }
 
     /// Subscribes to metadata images as they become visible to requests. A slow receiver skips intermediate images.
@@ -374,13 +381,15 @@ fn budget_sizes(limits: &Limits) -> BudgetSizes {
 
 /// Applies metadata changes made by other nodes until `stop` changes. A single node has no such changes: `propose`
 /// applies its own.
-pub async fn run_image_applier(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut images = cluster.quorum.watch_image();
-    loop {
-        cluster.apply_latest_image().await;
-        tokio::select! {
-            changed = images.changed() => if changed.is_err() { return },
-            _ = stop.changed() => return,
+pub fn run_image_applier(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut images = cluster.quorum.watch_image();
+        loop {
+            cluster.apply_latest_image().await;
+            tokio::select! {
+                changed = images.changed() => if changed.is_err() { return },
+                _ = stop.changed() => return,
+            }
         }
-    }
+    })
 }

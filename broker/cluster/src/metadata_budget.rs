@@ -6,11 +6,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use protocol::ErrorCode;
-use state::cluster::{ApiError, BackupChange, Command, CommandResult, Image, MirrorChange, SCHEMAS_TOPIC, is_internal};
-
 use foundation::memory::{StateAccount, StateBudget, StateKind};
 use foundation::mutex::lock;
+use protocol::ErrorCode;
+use state::cluster::{ApiError, BackupChange, Command, CommandResult, Image, MirrorChange, SCHEMAS_TOPIC, is_internal};
 
 /// The estimated heap size of an open partition with one segment.
 const REPLICA_BYTES: usize = 2560;

@@ -5,13 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use client::{ClientError, Connection};
-use security::{ClientSecurity, Mechanism, Secret, TlsSettings};
-use tokio::task::spawn_blocking;
-use tracing::warn;
-
 use config::PeerSecurity;
 use foundation::mutex::lock;
 use foundation::principal::BROKER;
+use security::{ClientSecurity, Mechanism, Secret, TlsSettings};
+use tokio::task::spawn_blocking;
+use tracing::warn;
 
 /// The SASL mechanism used to authenticate with the cluster secret.
 const MECHANISM: Mechanism = Mechanism::ScramSha512;

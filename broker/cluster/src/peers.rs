@@ -5,16 +5,16 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
+use access::authz::Caller;
 use bytes::Bytes;
 use client::{ClientError, Connection};
+use foundation::mutex::lock;
 use protocol::ErrorCode;
 use protocol::messages::{ApiVersionsRequest, EnvelopeRequest, EnvelopeResponse};
 use state::cluster::Image;
 use tracing::warn;
 
 use super::peer_credentials::PeerCredentials;
-use access::authz::Caller;
-use foundation::mutex::lock;
 
 /// The client id prefix by which brokers recognize each other.
 pub const PEER_CLIENT_ID_PREFIX: &str = "broker-";

@@ -4,12 +4,14 @@
 //! The active broker with the lowest ID does this. Each step depends only on the current metadata, so another broker
 //! continues where it stopped. The moves are throttled like any other reassignment.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::error::not_committed;
+use futures_util::future::BoxFuture;
+use ordered::CollectOrdered;
 use replica_planner::{Move, check_disk_space};
 use state::cluster::{
     ApiError, Balancing, Command, ElectionKind, Image, MetadataVersion, NodeChange, PartitionId, PartitionState,
@@ -21,7 +23,6 @@ use tracing::{info, warn};
 
 use super::Cluster;
 use super::internal_topic_replication::achievable_factor;
-use foundation::error::not_committed;
 
 /// The delay after each proposal, so that a persistent failure does not flood the metadata log.
 const BACKOFF: Duration = Duration::from_millis(200);
@@ -41,34 +42,36 @@ enum Step {
 }
 
 /// Runs until `stop` changes.
-pub async fn automate_replicas(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut images = cluster.applied_images();
-    let (mut brokers, mut settled_at, mut next_warning) = (Vec::new(), Instant::now(), Instant::now());
-    let work = async {
-        loop {
-            let image = Arc::clone(&images.borrow_and_update());
-            let registered: Vec<i32> = image.brokers().map(|broker| broker.broker_id).collect();
-            if registered != brokers {
-                (brokers, settled_at) = (registered, Instant::now() + SETTLE_TIME);
-            }
-            match cluster.automation_step(&image, settled_at).await {
-                Ok(Step::Busy) => sleep(BACKOFF).await,
-                Ok(Step::Idle) if images.changed().await.is_err() => return,
-                Ok(Step::Idle) => {}
-                Err(reason) => {
-                    if Instant::now() >= next_warning {
-                        next_warning = Instant::now() + WARNING_INTERVAL;
-                        warn!("{reason}");
+pub fn automate_replicas(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut images = cluster.applied_images();
+        let (mut brokers, mut settled_at, mut next_warning) = (Vec::new(), Instant::now(), Instant::now());
+        let work = async {
+            loop {
+                let image = Arc::clone(&images.borrow_and_update());
+                let registered: Vec<i32> = image.brokers().map(|broker| broker.broker_id).collect();
+                if registered != brokers {
+                    (brokers, settled_at) = (registered, Instant::now() + SETTLE_TIME);
+                }
+                match cluster.automation_step(&image, settled_at).await {
+                    Ok(Step::Busy) => sleep(BACKOFF).await,
+                    Ok(Step::Idle) if images.changed().await.is_err() => return,
+                    Ok(Step::Idle) => {}
+                    Err(reason) => {
+                        if Instant::now() >= next_warning {
+                            next_warning = Instant::now() + WARNING_INTERVAL;
+                            warn!("{reason}");
+                        }
+                        sleep(RETRY_INTERVAL).await;
                     }
-                    sleep(RETRY_INTERVAL).await;
                 }
             }
+        };
+        tokio::select! {
+            () = work => {}
+            _ = stop.changed() => {}
         }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stop.changed() => {}
-    }
+    })
 }
 
 impl Cluster {

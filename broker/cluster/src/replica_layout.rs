@@ -1,10 +1,10 @@
 //! Describes the metadata image to the replica planner.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ordered::CollectOrdered;
 use protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use replica_planner::{Broker, Layout, Partition};
 use state::cluster::{Image, NO_LEADER};

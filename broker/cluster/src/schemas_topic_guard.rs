@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use config::BrokerConfig;
 use protocol::ErrorCode;
 use state::cluster::{ApiError, SCHEMAS_TOPIC};
-
-use config::BrokerConfig;
 
 const POLICY: &str = "cleanup.policy";
 const COMPACT: &str = "compact";
@@ -14,10 +13,7 @@ const COMPACT: &str = "compact";
 ///
 /// # Errors
 /// As [`check_schemas_cleanup_policy`].
-pub fn default_schemas_cleanup_policy(
-    topic: &str,
-    configs: &mut BTreeMap<String, String>,
-) -> Result<(), ApiError> {
+pub fn default_schemas_cleanup_policy(topic: &str, configs: &mut BTreeMap<String, String>) -> Result<(), ApiError> {
     if topic == SCHEMAS_TOPIC {
         configs.entry(POLICY.to_owned()).or_insert_with(|| COMPACT.to_owned());
     }

@@ -8,6 +8,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use config::BrokerConfig;
+use foundation::clock::wall_ms;
+use futures_util::future::BoxFuture;
 use protocol::messages::fence_standalone::{FenceStandaloneRequest, FenceStandaloneResponse};
 use protocol::{ErrorCode, Uuid};
 use raft::MemberAddress;
@@ -18,8 +21,6 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use super::{Cluster, UnconfirmedClaim};
-use foundation::clock::wall_ms;
-use config::BrokerConfig;
 
 /// The file that keeps a fenced node from starting standalone again, for example under a supervisor.
 const FENCED_FILE: &str = "ottla-fenced";
@@ -38,46 +39,51 @@ pub(super) fn proof_message(challenge: Uuid) -> Vec<u8> {
 
 impl Cluster {
     /// Keeps this node from accepting writes if it is a stray copy of the broker that `request` describes.
-    pub async fn fence_standalone(
+    pub fn fence_standalone(
         &self,
         request: FenceStandaloneRequest,
         peer: IpAddr,
         local_ip: IpAddr,
-    ) -> FenceStandaloneResponse {
-        let refusal = |error_code, reason: &str| FenceStandaloneResponse {
-            error_code,
-            error_message: Some(reason.to_owned()),
-            ..Default::default()
-        };
-        if !self.quorum.is_single_node() {
-            return refusal(ErrorCode::INVALID_REQUEST, "it is not standalone");
-        }
-        // Rule out what no claimant can change first, so that most nodes never connect anywhere at a client's request.
-        if let Some(reason) = self.reason_to_keep_running(&request, true).await {
-            return refusal(ErrorCode::POLICY_VIOLATION, reason);
-        }
-        self.write_gate.on_unchecked_claim();
-        let challenge = self.image().broker(self.node_id()).map(|own| own.incarnation_id).unwrap_or_default();
-        let Some(is_authenticated) = self.check_claim(&request, challenge, local_ip).await else {
-            let reason = "it requires a proof of its ottla.cluster.secret or, without one, a confirmation by a node with the \
+    ) -> BoxFuture<'_, FenceStandaloneResponse> {
+        Box::pin(async move {
+            let refusal = |error_code, reason: &str| FenceStandaloneResponse {
+                error_code,
+                error_message: Some(reason.to_owned()),
+                ..Default::default()
+            };
+            if !self.quorum.is_single_node() {
+                return refusal(ErrorCode::INVALID_REQUEST, "it is not standalone");
+            }
+            // Rule out what no claimant can change first, so that most nodes never connect anywhere at a client's request.
+            if let Some(reason) = self.reason_to_keep_running(&request, true).await {
+                return refusal(ErrorCode::POLICY_VIOLATION, reason);
+            }
+            self.write_gate.on_unchecked_claim();
+            let challenge = self.image().broker(self.node_id()).map(|own| own.incarnation_id).unwrap_or_default();
+            let Some(is_authenticated) = self.check_claim(&request, challenge, local_ip).await else {
+                let reason = "it requires a proof of its ottla.cluster.secret or, without one, a confirmation by a node with the \
                           same security settings";
-            return FenceStandaloneResponse { challenge, ..refusal(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, reason) };
-        };
-        if let Some(reason) = self.reason_to_keep_running(&request, is_authenticated).await {
-            return refusal(ErrorCode::POLICY_VIOLATION, reason);
-        }
-        let was_suspended = self.write_gate.is_suspended();
-        if self.write_gate.on_valid_claim(is_authenticated) {
-            self.fenced_by.send_replace(Some((peer, request.node_id)));
-        } else if !was_suspended {
-            let path = self.config().data_dir().join(UNFENCED_FILE);
-            let problem = stray_message(peer, request.node_id);
-            error!(
-                "writes are suspended: {problem}. To run this node standalone anyway, create the file {}",
-                path.display()
-            );
-        }
-        FenceStandaloneResponse::default()
+                return FenceStandaloneResponse {
+                    challenge,
+                    ..refusal(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, reason)
+                };
+            };
+            if let Some(reason) = self.reason_to_keep_running(&request, is_authenticated).await {
+                return refusal(ErrorCode::POLICY_VIOLATION, reason);
+            }
+            let was_suspended = self.write_gate.is_suspended();
+            if self.write_gate.on_valid_claim(is_authenticated) {
+                self.fenced_by.send_replace(Some((peer, request.node_id)));
+            } else if !was_suspended {
+                let path = self.config().data_dir().join(UNFENCED_FILE);
+                let problem = stray_message(peer, request.node_id);
+                error!(
+                    "writes are suspended: {problem}. To run this node standalone anyway, create the file {}",
+                    path.display()
+                );
+            }
+            FenceStandaloneResponse::default()
+        })
     }
 
     /// Returns `None` unless a node has made the claim, and otherwise whether that node had to authenticate.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use state::cluster::Command;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -12,21 +13,24 @@ use super::Cluster;
 
 /// Periodically removes expired tokens while this node is the controller, until `stop` changes. Returns at once if
 /// `delegation.token.secret.key` is unset.
-pub async fn remove_expired_tokens(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let Some(interval_ms) = cluster.config().delegation_tokens.as_ref().map(|tokens| tokens.check_interval_ms) else {
-        return;
-    };
-    loop {
-        tokio::select! {
-            () = sleep(Duration::from_millis(interval_ms)) => {}
-            _ = stop.changed() => return,
+pub fn remove_expired_tokens(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let Some(interval_ms) = cluster.config().delegation_tokens.as_ref().map(|tokens| tokens.check_interval_ms)
+        else {
+            return;
+        };
+        loop {
+            tokio::select! {
+                () = sleep(Duration::from_millis(interval_ms)) => {}
+                _ = stop.changed() => return,
+            }
+            if cluster.image().controller_id() == Some(cluster.node_id())
+                && let Some(now_ms) = cluster.partitions().expiry_clock().now_ms()
+            {
+                cluster.remove_tokens_expired_at(now_ms).await;
+            }
         }
-        if cluster.image().controller_id() == Some(cluster.node_id())
-            && let Some(now_ms) = cluster.partitions().expiry_clock().now_ms()
-        {
-            cluster.remove_tokens_expired_at(now_ms).await;
-        }
-    }
+    })
 }
 
 impl Cluster {

@@ -1,26 +1,27 @@
 //! Creates topics, adds partitions and alters configs, for request handlers and for the broker itself.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use protocol::ErrorCode;
-use state::cluster::{
-    ApiError, Command, ConfigAlteration, ConfigResource, Image, MetadataVersion, NewPartitions, NewTopic,
-    OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicDefaults, TopicLayout,
-    is_internal, place_new_partitions, place_topic,
-};
-use tracing::{info, warn};
-
-use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_cleanup_policy};
-use super::{Cluster, new_id};
 use config::{
     BrokerConfig, BrokerConfigChange, DeadLetterQueue, InitialTopic, StateTopicConfig, check_dead_letter_topic,
     check_mirrored_settings, check_protected_retention, no_effect_changes, validate_group_configs,
     validate_tiering_change, validate_topic_configs,
 };
 use foundation::error::{no_controller_result, not_committed};
+use futures_util::future::BoxFuture;
+use ordered::CollectOrdered;
+use protocol::ErrorCode;
+use state::cluster::{
+    ApiError, Command, ConfigAlteration, ConfigResource, Image, MetadataVersion, NewPartitions, NewTopic,
+    OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicDefaults, TopicLayout,
+    is_internal, place_new_partitions, place_topic,
+};
 use telemetry::Subscription;
+use tracing::{info, warn};
+
+use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_cleanup_policy};
+use super::{Cluster, new_id};
 
 /// The replication factor that other schema registries use for the schemas topic.
 pub(super) const SCHEMAS_REPLICATION_FACTOR: i16 = 3;
@@ -31,71 +32,86 @@ const DEFAULT_LAYOUT: TopicLayout<'static> = TopicLayout { partitions: -1, repli
 
 impl Cluster {
     /// Auto-creates the missing topics in `names`. Returns an error code for each topic that could not be created.
-    pub async fn auto_create(self: &Arc<Self>, names: &BTreeSet<String>) -> BTreeMap<String, ErrorCode> {
-        let mut errors = BTreeMap::new();
-        let image = self.image();
-        // The metadata budget and the rules for partitions and replicas refuse every further topic too.
-        let mut are_all_refused = false;
-        for name in names.iter().filter(|name| image.topic(name).is_none()) {
-            let created = if is_internal(name) || name == SCHEMAS_TOPIC {
-                self.internal_topic(name).await.map(drop).map_err(|code| ApiError::new(code, code.default_message()))
-            } else if are_all_refused {
-                errors.insert(name.clone(), ErrorCode::POLICY_VIOLATION);
-                continue;
-            } else {
-                self.create_topic(name, &DEFAULT_LAYOUT, BTreeMap::new()).await
-            };
-            if let Err(ApiError { error: code, message }) = created {
-                are_all_refused |=
-                    code == ErrorCode::POLICY_VIOLATION && self.config().topic_rules.check_name(name).is_ok();
-                warn!(topic = name, error = %code, reason = message, "failed to auto-create topic");
-                errors.insert(name.clone(), code);
+    pub fn auto_create<'a>(
+        self: &'a Arc<Self>,
+        names: &'a BTreeSet<String>,
+    ) -> BoxFuture<'a, BTreeMap<String, ErrorCode>> {
+        Box::pin(async move {
+            let mut errors = BTreeMap::new();
+            let image = self.image();
+            // The metadata budget and the rules for partitions and replicas refuse every further topic too.
+            let mut are_all_refused = false;
+            for name in names.iter().filter(|name| image.topic(name).is_none()) {
+                let created = if is_internal(name) || name == SCHEMAS_TOPIC {
+                    self.internal_topic(name)
+                        .await
+                        .map(drop)
+                        .map_err(|code| ApiError::new(code, code.default_message()))
+                } else if are_all_refused {
+                    errors.insert(name.clone(), ErrorCode::POLICY_VIOLATION);
+                    continue;
+                } else {
+                    self.create_topic(name, &DEFAULT_LAYOUT, BTreeMap::new()).await
+                };
+                if let Err(ApiError { error: code, message }) = created {
+                    are_all_refused |=
+                        code == ErrorCode::POLICY_VIOLATION && self.config().topic_rules.check_name(name).is_ok();
+                    warn!(topic = name, error = %code, reason = message, "failed to auto-create topic");
+                    errors.insert(name.clone(), code);
+                }
             }
-        }
-        errors
+            errors
+        })
     }
 
     /// Creates the missing topics listed in `create.topics`. A failure is logged and skipped, because the broker is
     /// still useful without the topic.
-    pub async fn create_initial_topics(self: &Arc<Self>) {
-        let topics = &self.config_source().initial_topics;
-        for topic in topics.iter().filter(|topic| self.image().topic(&topic.name).is_none()) {
-            let InitialTopic { name, partitions, replication_factor, cleanup_policy } = topic;
-            let layout = layout(*partitions, *replication_factor);
-            let configs =
-                cleanup_policy.iter().map(|policy| ("cleanup.policy".to_string(), policy.clone())).collect_map();
-            if let Err(error) = self.create_topic(name, &layout, configs).await {
-                warn!(
-                    topic = name, partitions, replication_factor, %error,
-                    "failed to create a topic listed in create.topics"
-                );
+    pub fn create_initial_topics(self: &Arc<Self>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let topics = &self.config_source().initial_topics;
+            for topic in topics.iter().filter(|topic| self.image().topic(&topic.name).is_none()) {
+                let InitialTopic { name, partitions, replication_factor, cleanup_policy } = topic;
+                let layout = layout(*partitions, *replication_factor);
+                let configs =
+                    cleanup_policy.iter().map(|policy| ("cleanup.policy".to_string(), policy.clone())).collect_map();
+                if let Err(error) = self.create_topic(name, &layout, configs).await {
+                    warn!(
+                        topic = name, partitions, replication_factor, %error,
+                        "failed to create a topic listed in create.topics"
+                    );
+                }
             }
-        }
+        })
     }
 
     /// Returns a coordinator or Schema Registry topic, creating it if necessary.
     ///
     /// # Errors
     /// The creation error, or `UNKNOWN_TOPIC_OR_PARTITION` if `name` is not such a topic.
-    pub async fn internal_topic(self: &Arc<Self>, name: &str) -> Result<Arc<Topic>, ErrorCode> {
-        if let Some(topic) = self.image().topic(name) {
-            return Ok(Arc::clone(topic));
-        }
-        let image = self.image();
-        let spec =
-            internal_topic_spec(name, &self.config(), |spec, key| self.cap_replication_factor(&image, spec, key));
-        let (layout, configs) = spec.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        self.create_topic(name, &layout, configs).await.map_err(|error| error.error)?;
-        self.image().topic(name).map(Arc::clone).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+    pub fn internal_topic<'a>(self: &'a Arc<Self>, name: &'a str) -> BoxFuture<'a, Result<Arc<Topic>, ErrorCode>> {
+        Box::pin(async move {
+            if let Some(topic) = self.image().topic(name) {
+                return Ok(Arc::clone(topic));
+            }
+            let image = self.image();
+            let spec =
+                internal_topic_spec(name, &self.config(), |spec, key| self.cap_replication_factor(&image, spec, key));
+            let (layout, configs) = spec.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+            self.create_topic(name, &layout, configs).await.map_err(|error| error.error)?;
+            self.image().topic(name).map(Arc::clone).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        })
     }
 
     /// Creates a share group's dead-letter topic, with the settings that Kafka gives it.
     ///
     /// # Errors
     /// As [`Cluster::create_topic`].
-    pub async fn create_dead_letter_topic(self: &Arc<Self>, name: &str) -> Result<(), ApiError> {
-        let configs = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
-        self.create_topic(name, &DEFAULT_LAYOUT, configs.map(|(key, value)| (key.into(), value.into())).into()).await
+    pub fn create_dead_letter_topic<'a>(self: &'a Arc<Self>, name: &'a str) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            let configs = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
+            self.create_topic(name, &DEFAULT_LAYOUT, configs.map(|(key, value)| (key.into(), value.into())).into())
+                .await
+        })
     }
 
     /// Creates a topic. Succeeds if the topic already exists.
@@ -193,74 +209,78 @@ impl Cluster {
     ///
     /// # Errors
     /// A validation error, or a failure to commit to the metadata log.
-    pub async fn create_partitions(
-        self: &Arc<Self>,
-        name: &str,
+    pub fn create_partitions<'a>(
+        self: &'a Arc<Self>,
+        name: &'a str,
         count: i32,
-        manual_assignments: Option<&[Vec<i32>]>,
+        manual_assignments: Option<&'a [Vec<i32>]>,
         validate_only: bool,
-    ) -> Result<(), ApiError> {
-        let image = self.image();
-        let topic = image.topic(name).ok_or_else(|| {
-            ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
-        })?;
-        image.check_not_mirrored(topic)?;
-        let assignments = place_new_partitions(&image, topic, count, manual_assignments, placement_seed(&image))?;
-        self.config().topic_rules.check_partitions(name, topic.partitions.len() + assignments.len())?;
-        if validate_only {
-            return Ok(());
-        }
-        let new_partitions = NewPartitions { topic_id: topic.id, count, assignments };
-        self.propose_single(Command::CreatePartitions(vec![new_partitions])).await
+    ) -> BoxFuture<'a, Result<(), ApiError>> {
+        Box::pin(async move {
+            let image = self.image();
+            let topic = image.topic(name).ok_or_else(|| {
+                ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, format!("The topic '{name}' does not exist."))
+            })?;
+            image.check_not_mirrored(topic)?;
+            let assignments = place_new_partitions(&image, topic, count, manual_assignments, placement_seed(&image))?;
+            self.config().topic_rules.check_partitions(name, topic.partitions.len() + assignments.len())?;
+            if validate_only {
+                return Ok(());
+            }
+            let new_partitions = NewPartitions { topic_id: topic.id, count, assignments };
+            self.propose_single(Command::CreatePartitions(vec![new_partitions])).await
+        })
     }
 
     /// Validates the resulting configuration and, unless `validate_only` is set, applies the change.
     ///
     /// # Errors
     /// A validation error, or a failure to commit to the metadata log. Nothing is changed.
-    pub async fn alter_configs(
+    pub fn alter_configs(
         self: &Arc<Self>,
         mut alteration: ConfigAlteration,
         validate_only: bool,
-    ) -> Result<(), ApiError> {
-        let image = self.image();
-        self.config().remove_unchanged_passwords(&mut alteration);
-        let new_configs = image.altered_configs(&alteration)?;
-        match &alteration.resource {
-            ConfigResource::Topic(name) => {
-                validate_topic_configs(&self.config(), &new_configs)?;
-                validate_tiering_change(&image, name, &new_configs)?;
-                check_schemas_cleanup_policy(name, &new_configs)?;
-                check_protected_retention(&self.config(), &image, name, &new_configs)?;
-                check_mirrored_settings(&image, name, &new_configs)?;
+    ) -> BoxFuture<'_, Result<(), ApiError>> {
+        Box::pin(async move {
+            let image = self.image();
+            self.config().remove_unchanged_passwords(&mut alteration);
+            let new_configs = image.altered_configs(&alteration)?;
+            match &alteration.resource {
+                ConfigResource::Topic(name) => {
+                    validate_topic_configs(&self.config(), &new_configs)?;
+                    validate_tiering_change(&image, name, &new_configs)?;
+                    check_schemas_cleanup_policy(name, &new_configs)?;
+                    check_protected_retention(&self.config(), &image, name, &new_configs)?;
+                    check_mirrored_settings(&image, name, &new_configs)?;
+                }
+                resource @ (ConfigResource::Broker(_) | ConfigResource::DefaultBroker) => {
+                    BrokerConfigChange { config: &self.config(), image: &image, resource, configs: &new_configs }
+                        .validate()?;
+                }
+                ConfigResource::Group(group_id) => {
+                    validate_group_configs(&self.config(), &new_configs)?;
+                    check_dead_letter_topic(&self.config().share, DeadLetterQueue::of(&image, group_id), &new_configs)?;
+                }
+                ConfigResource::ClientMetrics(_) => {
+                    Subscription::parse(&new_configs)?;
+                }
             }
-            resource @ (ConfigResource::Broker(_) | ConfigResource::DefaultBroker) => {
-                BrokerConfigChange { config: &self.config(), image: &image, resource, configs: &new_configs }
-                    .validate()?;
+            if validate_only {
+                return Ok(());
             }
-            ConfigResource::Group(group_id) => {
-                validate_group_configs(&self.config(), &new_configs)?;
-                check_dead_letter_topic(&self.config().share, DeadLetterQueue::of(&image, group_id), &new_configs)?;
+            let resource = alteration.resource.clone();
+            let ineffective: Vec<_> =
+                no_effect_changes(&alteration).into_iter().map(|(key, reason)| (key.to_owned(), reason)).collect();
+            self.propose_single(Command::AlterConfigs(vec![alteration])).await?;
+            if resource == ConfigResource::Broker(self.node_id()) {
+                // Make a change of `cordoned.log.dirs` effective before responding. A background task retries a failure.
+                let _ = self.publish_cordon().await;
             }
-            ConfigResource::ClientMetrics(_) => {
-                Subscription::parse(&new_configs)?;
+            for (key, reason) in ineffective {
+                warn!(resource = resource.to_string(), key, reason, "setting is stored but has no effect");
             }
-        }
-        if validate_only {
-            return Ok(());
-        }
-        let resource = alteration.resource.clone();
-        let ineffective: Vec<_> =
-            no_effect_changes(&alteration).into_iter().map(|(key, reason)| (key.to_owned(), reason)).collect();
-        self.propose_single(Command::AlterConfigs(vec![alteration])).await?;
-        if resource == ConfigResource::Broker(self.node_id()) {
-            // Make a change of `cordoned.log.dirs` effective before responding. A background task retries a failure.
-            let _ = self.publish_cordon().await;
-        }
-        for (key, reason) in ineffective {
-            warn!(resource = resource.to_string(), key, reason, "setting is stored but has no effect");
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Proposes a single-item command and returns that item's result.

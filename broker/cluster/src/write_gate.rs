@@ -7,9 +7,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
 use foundation::mutex::lock;
+use tokio::time::{Instant, sleep};
 
 /// How long writes wait after the node starts to serve. It covers ten of the cluster's checks.
 const STARTUP_HOLD: Duration = Duration::from_millis(250);

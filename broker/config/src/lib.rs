@@ -32,9 +32,7 @@ pub use dynamic::mirrored_topic::{ESSENTIAL_MIRRORED_KEYS, check_mirrored_settin
 pub use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings, check_dead_letter_topic};
 pub use dynamic::streams_group::streams_settings;
 pub use dynamic::tiered_topic::validate_tiering_change;
-pub use dynamic::validate::{
-    BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
-};
+pub use dynamic::validate::{BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs};
 pub use keys::reference::reference;
 pub use keys::support::check_setting;
 pub use keys::support::is_broker_key;

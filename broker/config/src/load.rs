@@ -4,12 +4,12 @@
 //! and the built-in default. The result contains only known keys with valid values; everything else becomes a warning
 //! or a startup error.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use config_files::properties;
+use ordered::CollectOrdered;
 
 use super::keys::key::ConfigType;
 use super::keys::unsupported::{self, Handling};

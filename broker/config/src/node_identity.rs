@@ -6,6 +6,7 @@ use std::path::Path;
 
 use client::health::is_loopback_host as is_loopback;
 use config_files::properties;
+use platform::hostname;
 use raft::MemberAddress;
 use state::cluster::Image;
 
@@ -14,8 +15,6 @@ use super::resolved::membership::Membership;
 use super::sources::quorum_settings::{DEFAULT_CLIENT_PORT, DEFAULT_CONTROLLER_PORT, VOTERS_KEY, parse_node};
 use super::sources::roles::Roles;
 use super::sources::setting::{Origin, Setting};
-use platform::hostname;
-
 use super::sources::static_config::{ConfigSource, UnlistedEndpoint};
 use super::values::listeners::{self, Listener};
 

@@ -10,7 +10,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use access::quota::RequestThrottle;
 use bytes::Bytes;
+use foundation::instruments::{ApiStats, ClientLatency};
+use foundation::memory::Memory;
 use protocol::api::{Message, Request};
 use protocol::field::StructInfo;
 use protocol::frame;
@@ -19,9 +22,6 @@ use protocol::wire::{Decoder, SHARED_MIN_BYTES};
 use tracing::warn;
 
 use crate::{Context, HandlerOutcome, HandlerStart};
-use access::quota::RequestThrottle;
-use foundation::instruments::{ApiStats, ClientLatency};
-use foundation::memory::Memory;
 
 /// Responses up to this size are sent without being charged to a memory budget.
 const UNCHARGED_BYTES: usize = 4 * 1024;

@@ -2,26 +2,25 @@
 
 use std::sync::Arc;
 
-use arc_swap::Guard;
-use client::health::{self, Finding};
-use state::cluster::Image;
-
 use access::authn::Authenticators;
 use access::authz::AccessControl;
+use access::quota::{ConnectionLimiter, Quotas};
+use arc_swap::Guard;
 use backup::Backup;
-use foundation::clock::Clock;
+use client::health::{self, Finding};
 use cluster::Cluster;
 use config::BrokerConfig;
-use partition::conversion::Conversions;
 use coordinator_runtime::{GroupCoordinators, ShareCoordinators, TransactionCoordinators};
-use partition::fetch_session::SessionCache;
+use foundation::clock::Clock;
 use foundation::memory::{ByteBudget, Memory};
 use mirror::Mirrors;
 use partition::Partitions;
-use access::quota::{ConnectionLimiter, Quotas};
-use replication::FollowerSessions;
+use partition::conversion::Conversions;
+use partition::fetch_session::SessionCache;
 use registry_service::SchemaRegistry;
+use replication::FollowerSessions;
 use share::{SharePartitions, ShareSessions};
+use state::cluster::Image;
 use telemetry::Telemetry;
 
 /// Requests of unauthenticated clients have their own memory budget: the budget for other requests divided by this,

@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use state::cluster::{Image, MetadataVersion, NO_LEADER, PartitionState, Topic};
-
-use crate::Broker;
 use config::Roles;
 use foundation::mutex::lock;
 use replication::pending_election;
+use state::cluster::{Image, NO_LEADER, PartitionState, Topic};
+
+use crate::Broker;
 
 /// The lifecycle phase, numbered like Kafka's BrokerState.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,6 +7,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use access::authn::{Authenticator, SaslSession};
+use access::authz::Caller;
+use access::quota::{Mute, QuotaAccount, QuotaClient};
+use cluster::PEER_CLIENT_ID_PREFIX;
+use config::Listener;
+use foundation::instruments::{ClientLatency, OpenConnectionGuard};
+use foundation::principal::Principal;
 use protocol::Uuid;
 use protocol::api::Request;
 use protocol::frame::RequestHeader;
@@ -15,19 +22,12 @@ use protocol::messages::{
     DescribeLogDirsRequest, DescribeQuorumRequest, EnvelopeRequest, FetchRequest, ListOffsetsRequest,
     WriteTxnMarkersRequest,
 };
+use share::ConnectionSessions;
 use state::acl::{Operation, Resource, ResourceType};
 use state::cluster::{BrokerIncarnation, Topic};
 use tokio::task::JoinSet;
 
-use access::authn::{Authenticator, SaslSession};
-use access::authz::Caller;
 use crate::Broker;
-use cluster::PEER_CLIENT_ID_PREFIX;
-use config::Listener;
-use foundation::instruments::{ClientLatency, OpenConnectionGuard};
-use foundation::principal::Principal;
-use access::quota::{Mute, QuotaAccount, QuotaClient};
-use share::ConnectionSessions;
 
 /// The longest client id, software name or software version that a connection keeps.
 const CLIENT_NAME_MAX_BYTES: usize = 512;
@@ -339,24 +339,24 @@ impl Context {
         is_inter_broker_api && self.is_from_broker()
     }
 
-/// Identifies the fetching replica; `None` for consumers, whose replica id is negative. Before v15 the request has no
-/// broker epoch, so the replica's current epoch in the cluster metadata is used.
-pub fn follower_incarnation(&self, request: &FetchRequest) -> Option<BrokerIncarnation> {
-    let state = &request.replica_state;
-    let (broker_id, broker_epoch) = if self.version < FIRST_REPLICA_STATE_VERSION {
-        (request.replica_id, -1)
-    } else {
-        (state.replica_id, state.replica_epoch)
-    };
-    if broker_id < 0 {
-        return None;
+    /// Identifies the fetching replica; `None` for consumers, whose replica id is negative. Before v15 the request has no
+    /// broker epoch, so the replica's current epoch in the cluster metadata is used.
+    pub fn follower_incarnation(&self, request: &FetchRequest) -> Option<BrokerIncarnation> {
+        let state = &request.replica_state;
+        let (broker_id, broker_epoch) = if self.version < FIRST_REPLICA_STATE_VERSION {
+            (request.replica_id, -1)
+        } else {
+            (state.replica_id, state.replica_epoch)
+        };
+        if broker_id < 0 {
+            return None;
+        }
+        let registered_epoch = || self.broker.image().broker(broker_id).map_or(-1, |broker| broker.epoch);
+        Some(BrokerIncarnation {
+            broker_id,
+            broker_epoch: if broker_epoch < 0 { registered_epoch() } else { broker_epoch },
+        })
     }
-    let registered_epoch = || self.broker.image().broker(broker_id).map_or(-1, |broker| broker.epoch);
-    Some(BrokerIncarnation {
-        broker_id,
-        broker_epoch: if broker_epoch < 0 { registered_epoch() } else { broker_epoch },
-    })
-}
 
     /// The produce latency metrics for this client id.
     pub(crate) fn produce_latency(&self) -> Arc<ClientLatency> {

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordinators::transaction::{ListRequest, TransactionRequest, TransactionResponse, TransactionState};
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use tokio::sync::{RwLockReadGuard, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::expect_response;
 use super::transaction::TransactionCoordinators;
+use crate::expect_response;
 
 /// The longest pause. It normally lasts for a few flushes.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -54,16 +55,18 @@ impl TransactionCoordinators {
     ///
     /// # Errors
     /// As [`TransactionCoordinators::await_commits`].
-    pub async fn pause_commits(&self) -> Result<CommitPause, ErrorCode> {
-        let deadline = Instant::now() + PAUSE_MAX;
-        let gate = timeout_at(deadline, Arc::clone(&self.commit_gate).write_owned()).await;
-        let (gate, (resume, resumed)) = (gate.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?, oneshot::channel());
-        tokio::spawn(async move {
-            let _ = timeout_at(deadline, resumed).await;
-            drop(gate);
-        });
-        self.await_commits().await?;
-        Ok(CommitPause { deadline, _resume_on_drop: resume })
+    pub fn pause_commits(&self) -> BoxFuture<'_, Result<CommitPause, ErrorCode>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + PAUSE_MAX;
+            let gate = timeout_at(deadline, Arc::clone(&self.commit_gate).write_owned()).await;
+            let (gate, (resume, resumed)) = (gate.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?, oneshot::channel());
+            tokio::spawn(async move {
+                let _ = timeout_at(deadline, resumed).await;
+                drop(gate);
+            });
+            self.await_commits().await?;
+            Ok(CommitPause { deadline, _resume_on_drop: resume })
+        })
     }
 
     /// The producers whose commit markers are being written.

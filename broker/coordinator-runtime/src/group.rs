@@ -3,10 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cluster::Cluster;
 use coordinators::group::{
     GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, RebalanceEvent, RebalanceStage, ShareGroup,
     ShareGroupOperation, TopicMatcher,
 };
+use foundation::clock::Clock;
+use foundation::memory::StateKind;
+use futures_util::future::BoxFuture;
+use partition::Partition;
 use protocol::{ErrorCode, Uuid};
 use re2::Pattern;
 use state::cluster::{ApiError, Image, OFFSETS_TOPIC};
@@ -16,12 +21,8 @@ use tracing::info;
 use super::handle::{CoordinatorResponseFuture, TransactionalRequest};
 use super::loading::{LoadTimes, RecordCodec};
 use super::routing::{Coordinators, partition_index_for_id};
-use crate::expect_response;
 use super::runtime::{self, PartitionLeadership};
-use foundation::clock::Clock;
-use cluster::Cluster;
-use foundation::memory::StateKind;
-use partition::Partition;
+use crate::expect_response;
 
 /// Load times of group coordinators.
 pub static GROUP_LOAD_TIMES: LoadTimes = LoadTimes::new();
@@ -91,15 +92,17 @@ impl GroupCoordinators {
     ///
     /// # Errors
     /// The operation's refusal, or as [`GroupCoordinators::submit`].
-    pub async fn operate_share_group(
-        &self,
-        group_id: &str,
+    pub fn operate_share_group<'a>(
+        &'a self,
+        group_id: &'a str,
         operation: ShareGroupOperation,
-    ) -> Result<ShareGroup, ApiError> {
-        let request = GroupRequest::ShareGroup(group_id.to_owned(), operation);
-        let response =
-            async { expect_response!(self.submit(group_id, request).await?.await, GroupResponse::ShareGroup) };
-        response.await.map_err(|code: ErrorCode| ApiError::new(code, code.default_message()))?
+    ) -> BoxFuture<'a, Result<ShareGroup, ApiError>> {
+        Box::pin(async move {
+            let request = GroupRequest::ShareGroup(group_id.to_owned(), operation);
+            let response =
+                async { expect_response!(self.submit(group_id, request).await?.await, GroupResponse::ShareGroup) };
+            response.await.map_err(|code: ErrorCode| ApiError::new(code, code.default_message()))?
+        })
     }
 
     /// Submits a request about `group_id` whose records are part of a transaction.
@@ -181,12 +184,14 @@ impl GroupCoordinators {
     }
 
     /// Removes the committed offsets of deleted topics and waits for every coordinator.
-    pub async fn delete_topic_offsets(&self, topics: Vec<(String, Uuid)>) {
-        for receiver in self.submit_to_all(|| GroupRequest::TopicsDeleted(topics.clone())).await {
-            // Ignore failures. As in Kafka, a coordinator that has to reload keeps the deleted topics' offsets until
-            // they expire, but never returns them to clients.
-            let _ = receiver.await;
-        }
+    pub fn delete_topic_offsets(&self, topics: Vec<(String, Uuid)>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            for receiver in self.submit_to_all(|| GroupRequest::TopicsDeleted(topics.clone())).await {
+                // Ignore failures. As in Kafka, a coordinator that has to reload keeps the deleted topics' offsets until
+                // they expire, but never returns them to clients.
+                let _ = receiver.await;
+            }
+        })
     }
 }
 

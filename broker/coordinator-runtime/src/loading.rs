@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordinators::coordinator_trait::Machine;
+use foundation::error::CoordinatorLoadError;
+use partition::Partition;
 use protocol::records::{self, Batch};
 use tokio::time::Instant;
 use tracing::{debug, info};
-
-use foundation::error::CoordinatorLoadError;
-use partition::Partition;
 
 /// The size of each log read.
 const READ_BYTES: usize = 1 << 20;

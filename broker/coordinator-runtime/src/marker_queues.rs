@@ -4,10 +4,9 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use foundation::instruments::Gauge;
 use foundation::mutex::lock;
+use tokio::time::Instant;
 
 /// A transaction whose markers were not retried for this long has moved to another coordinator.
 const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(30);

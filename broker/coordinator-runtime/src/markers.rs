@@ -5,6 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use coordinators::transaction::{MarkerResult, Partitions};
+use foundation::error::{AppendRejection, append_failure};
+use futures_util::future::BoxFuture;
+use partition::{DurabilityResult, append_markers};
 use protocol::ErrorCode;
 use state::cluster::{NO_LEADER, OFFSETS_TOPIC};
 use storage::TxnMarker;
@@ -14,8 +17,6 @@ use tokio::time::timeout;
 use super::partition_errors::each_partition;
 use super::transaction::TransactionCoordinators;
 use super::txn_rpcs;
-use foundation::error::{AppendRejection, append_failure};
-use partition::{DurabilityResult, append_markers};
 
 /// How long to wait for a transaction marker to commit before returning an error that the caller retries. If the wait
 /// were longer, a requesting broker would time out, close its connection and fail all other requests on that
@@ -61,14 +62,16 @@ impl TransactionCoordinators {
     ///
     /// Returns an error code per partition: `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist, and `REQUEST_TIMED_OUT`
     /// for all partitions if any of them cannot commit.
-    pub async fn write_local_markers(
-        &self,
+    pub fn write_local_markers<'a>(
+        &'a self,
         marker: TxnMarker,
-        partitions: &Partitions,
-    ) -> Vec<(String, i32, ErrorCode)> {
-        timeout(COMMIT_TIMEOUT, self.write_and_wait(marker, partitions)).await.unwrap_or_else(|_| {
-            let timed_out = |(topic, index): (&str, i32)| (topic.to_owned(), index, ErrorCode::REQUEST_TIMED_OUT);
-            each_partition(partitions).map(timed_out).collect()
+        partitions: &'a Partitions,
+    ) -> BoxFuture<'a, Vec<(String, i32, ErrorCode)>> {
+        Box::pin(async move {
+            timeout(COMMIT_TIMEOUT, self.write_and_wait(marker, partitions)).await.unwrap_or_else(|_| {
+                let timed_out = |(topic, index): (&str, i32)| (topic.to_owned(), index, ErrorCode::REQUEST_TIMED_OUT);
+                each_partition(partitions).map(timed_out).collect()
+            })
         })
     }
 

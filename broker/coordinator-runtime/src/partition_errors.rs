@@ -1,9 +1,9 @@
 //! Per-partition error codes for the partitions of a transaction.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use coordinators::transaction::Partitions;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 
 /// Error codes by topic and partition index.

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use client::partition_for_id;
+use cluster::Cluster;
 use coordinators::coordinator_trait::Machine;
 use dashmap::{DashMap, Entry};
+use partition::{Partition, PartitionKey};
 use protocol::ErrorCode;
 use state::cluster::{Image, NO_LEADER, Topic};
 
 use super::handle::{CoordinatorHandle, CoordinatorResponseFuture};
 use super::runtime::PartitionLeadership;
-use cluster::Cluster;
-use partition::{Partition, PartitionKey};
 
 /// Starts a coordinator on a partition with the current configuration.
 type StartFn<M> = dyn Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> + Send + Sync;

@@ -11,6 +11,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use coordinators::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
+use foundation::clock::{Clock, stamp_ms};
+use foundation::error::{AppendRejection, CoordinatorLoadError, append_failure};
+use foundation::memory::StateAccount;
+use partition::{DurabilityResult, Partition};
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
 use storage::{AppendError, TransactionCheck, TxnMarker, Verification, VerificationRequest};
@@ -22,10 +26,6 @@ use super::handle::{
 };
 use super::loading::{RECORDS_MAX_BYTES, RecordCodec, load};
 use super::pausable_clock::PausableClock;
-use foundation::clock::{Clock, stamp_ms};
-use foundation::error::{AppendRejection, CoordinatorLoadError, append_failure};
-use foundation::memory::StateAccount;
-use partition::{DurabilityResult, Partition};
 
 /// The capacity of a coordinator's request queue. While it is full, connections wait to submit their requests.
 const QUEUE_CAPACITY: usize = 256;

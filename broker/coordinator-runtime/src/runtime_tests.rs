@@ -1,10 +1,11 @@
 //! Tests reply ordering and recovery in the coordinator runtime, using a state machine that sums numbers.
 
-use super::*;
-use partition::fixture::{DEADLINE, Fixture, FlushMode};
 use coordinators::coordinator_trait::Now;
+use partition::fixture::{DEADLINE, Fixture, FlushMode};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
+
+use super::*;
 
 /// A special request value: the state machine then writes `MANY` records instead of one.
 const MANY: u64 = 1_000;

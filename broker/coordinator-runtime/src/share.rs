@@ -6,10 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::{Cluster, LatencyClass};
 use coordinators::share::{
     DeliveryState, ShareCoordinator, ShareOperation, SharePartitionKey, ShareRequest, ShareResponse, ShareStateRecord,
     StoredState,
 };
+use foundation::clock::Clock;
+use foundation::memory::StateKind;
+use partition::PartitionKey;
 use protocol::ErrorCode;
 use protocol::messages::share_state::{ShareStateRequest, ShareStateResponse};
 use state::cluster::{Image, SHARE_STATE_TOPIC};
@@ -19,12 +23,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::handle::CoordinatorResponseFuture;
 use super::loading::RecordCodec;
 use super::routing::{Coordinators, leader_for_id, partition_index_for_id};
-use crate::expect_response;
 use super::runtime::{self, PartitionLeadership};
-use foundation::clock::Clock;
-use cluster::{Cluster, LatencyClass};
-use foundation::memory::StateKind;
-use partition::PartitionKey;
+use crate::expect_response;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// How many operations of one administrative request run at a time.
@@ -75,11 +75,7 @@ impl ShareCoordinators {
     ///
     /// # Errors
     /// The coordinator's refusal, or `COORDINATOR_NOT_AVAILABLE` if the outcome is unknown.
-    pub async fn execute(
-        &self,
-        key: &SharePartitionKey,
-        operation: ShareOperation,
-    ) -> Result<StoredState, ErrorCode> {
+    pub async fn execute(&self, key: &SharePartitionKey, operation: ShareOperation) -> Result<StoredState, ErrorCode> {
         let deadline = Instant::now() + self.cluster.config().share.write_timeout;
         let attempts = async {
             loop {

@@ -6,10 +6,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::Cluster;
 use coordinators::transaction::{
     Markers, MarkersWritten, TransactionCoordinator, TransactionEffect, TransactionRecord, TransactionRequest,
     TransactionResponse, TransactionVersion,
 };
+use foundation::clock::Clock;
+use foundation::memory::StateKind;
 use protocol::ErrorCode;
 use state::cluster::{Image, TRANSACTIONS_TOPIC};
 use storage::TxnMarker;
@@ -23,9 +26,6 @@ use super::loading::{LoadTimes, RecordCodec};
 use super::marker_queues::MarkerQueues;
 use super::routing::{Coordinators, leader_for_id};
 use super::runtime::{self, PartitionLeadership};
-use foundation::clock::Clock;
-use cluster::Cluster;
-use foundation::memory::StateKind;
 
 /// How long transaction coordinators took to load their state from their logs.
 pub static TRANSACTION_LOAD_TIMES: LoadTimes = LoadTimes::new();
@@ -62,11 +62,7 @@ pub struct TransactionCoordinators {
 }
 
 impl TransactionCoordinators {
-    pub fn new(
-        cluster: Arc<Cluster>,
-        groups: Arc<GroupCoordinators>,
-        clock: Clock,
-    ) -> Arc<TransactionCoordinators> {
+    pub fn new(cluster: Arc<Cluster>, groups: Arc<GroupCoordinators>, clock: Clock) -> Arc<TransactionCoordinators> {
         Arc::new_cyclic(|weak_self: &Weak<TransactionCoordinators>| {
             // A weak reference, because `TransactionCoordinators` owns the coordinators.
             let weak_self = weak_self.clone();

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use coordinators::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
+use foundation::clock::Clock;
+use partition::fixture::{DEADLINE, Fixture, FlushMode};
 use protocol::ErrorCode;
 use storage::{TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot::error::TryRecvError;
@@ -13,8 +15,6 @@ use tokio::time::timeout;
 use super::handle::{CoordinatorHandle, CoordinatorResponseFuture, TransactionalRequest};
 use super::loading::RecordCodec;
 use super::runtime::{PartitionLeadership, spawn};
-use foundation::clock::Clock;
-use partition::fixture::{DEADLINE, Fixture, FlushMode};
 
 const PRODUCER: i64 = 7;
 const EPOCH: i16 = 3;

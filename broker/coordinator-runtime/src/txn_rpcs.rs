@@ -1,9 +1,10 @@
 //! Inter-broker transaction requests: WriteTxnMarkers and AddPartitionsToTxn.
 
-use ordered::CollectOrdered;
 use std::sync::Arc;
 
+use cluster::{Cluster, LatencyClass};
 use coordinators::transaction::{AddPartitionsRequest, Partitions};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -13,7 +14,6 @@ use storage::TxnMarker;
 
 use super::partition_errors::{PartitionCodes, each_partition, same_code_for_all};
 use super::routing::leader_for_id;
-use cluster::{Cluster, LatencyClass};
 
 /// Sends a transaction's commit or abort marker to the leader of `partitions`. Returns each partition's error code, or
 /// an empty list if the outcome is unknown.

@@ -4,21 +4,22 @@
 //! the guard. A transaction marker written in between invalidates the guard. Older clients send AddPartitionsToTxn
 //! beforehand, so the coordinator only verifies the partition; newer clients add it implicitly by writing.
 
-use ordered::CollectOrdered;
 use std::sync::Arc;
 
 use coordinators::transaction::{
     AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
 };
+use foundation::disk_pool::WriterClass;
+use foundation::error::{AppendRejection, append_failure};
+use futures_util::future::BoxFuture;
+use ordered::CollectOrdered;
+use partition::{Partition, begin_verifications};
 use protocol::ErrorCode;
 use storage::{TransactionCheck, Verification, VerificationRequest};
 
 use super::partition_errors::{PartitionCodes, same_code_for_all};
 use super::transaction::TransactionCoordinators;
 use super::txn_rpcs;
-use foundation::disk_pool::WriterClass;
-use foundation::error::{AppendRejection, append_failure};
-use partition::{Partition, begin_verifications};
 
 /// The level of transaction support in the producing client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,20 +49,22 @@ impl TransactionCoordinators {
     /// Verifies that each partition is in the producer's transaction, or adds it. Each partition comes with the first
     /// sequence number to be written to it. Waits up to `add.partitions.to.txn.retry.backoff.max.ms` for the previous
     /// transaction to complete.
-    pub async fn verify_partitions(
-        &self,
-        producer: &TxnProducer,
-        targets: &[(Arc<Partition>, i32)],
-    ) -> Vec<VerificationResult> {
-        let is_implicit_add = producer.txn_support == TxnSupport::ImplicitAdd;
-        if !is_implicit_add && !self.cluster.config().transaction_partition_verification {
-            return targets.iter().map(|_| Ok(TransactionCheck::Off)).collect();
-        }
-        let attempt = || self.try_verify(producer, targets);
-        let is_completing =
-            |results: &Vec<VerificationResult>| results.contains(&Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-        let (backoff, max_wait) = self.cluster.config().add_partitions_backoff;
-        self.retry_while_concurrent(backoff, max_wait, attempt, is_completing).await
+    pub fn verify_partitions<'a>(
+        &'a self,
+        producer: &'a TxnProducer,
+        targets: &'a [(Arc<Partition>, i32)],
+    ) -> BoxFuture<'a, Vec<VerificationResult>> {
+        Box::pin(async move {
+            let is_implicit_add = producer.txn_support == TxnSupport::ImplicitAdd;
+            if !is_implicit_add && !self.cluster.config().transaction_partition_verification {
+                return targets.iter().map(|_| Ok(TransactionCheck::Off)).collect();
+            }
+            let attempt = || self.try_verify(producer, targets);
+            let is_completing =
+                |results: &Vec<VerificationResult>| results.contains(&Err(ErrorCode::CONCURRENT_TRANSACTIONS));
+            let (backoff, max_wait) = self.cluster.config().add_partitions_backoff;
+            self.retry_while_concurrent(backoff, max_wait, attempt, is_completing).await
+        })
     }
 
     async fn try_verify(&self, producer: &TxnProducer, targets: &[(Arc<Partition>, i32)]) -> Vec<VerificationResult> {
@@ -119,24 +122,26 @@ impl TransactionCoordinators {
 
     /// Asks the local transaction coordinator to add the partitions or, with `verify_only`, to confirm that they were
     /// already added.
-    pub async fn add_or_verify(&self, request: AddPartitionsRequest, verify_only: bool) -> PartitionCodes {
-        let (id, partitions) = (request.transactional_id.clone(), request.partitions.clone());
-        let for_all_partitions = |code| same_code_for_all(&partitions, code);
-        let request = match verify_only {
-            true => TransactionRequest::VerifyPartitions(request),
-            false => TransactionRequest::AddPartitions(request),
-        };
-        match self.send_request(&id, request).await {
-            Ok(TransactionResponse::AddPartitions(code)) => for_all_partitions(code),
-            Ok(TransactionResponse::VerifyPartitions(topics)) => {
-                let topic_codes = |(topic, codes): (String, Vec<(i32, ErrorCode)>)| {
-                    codes.into_iter().map(move |(index, code)| ((topic.clone(), index), code))
-                };
-                topics.into_iter().flat_map(topic_codes).collect_map()
+    pub fn add_or_verify(&self, request: AddPartitionsRequest, verify_only: bool) -> BoxFuture<'_, PartitionCodes> {
+        Box::pin(async move {
+            let (id, partitions) = (request.transactional_id.clone(), request.partitions.clone());
+            let for_all_partitions = |code| same_code_for_all(&partitions, code);
+            let request = match verify_only {
+                true => TransactionRequest::VerifyPartitions(request),
+                false => TransactionRequest::AddPartitions(request),
+            };
+            match self.send_request(&id, request).await {
+                Ok(TransactionResponse::AddPartitions(code)) => for_all_partitions(code),
+                Ok(TransactionResponse::VerifyPartitions(topics)) => {
+                    let topic_codes = |(topic, codes): (String, Vec<(i32, ErrorCode)>)| {
+                        codes.into_iter().map(move |(index, code)| ((topic.clone(), index), code))
+                    };
+                    topics.into_iter().flat_map(topic_codes).collect_map()
+                }
+                Ok(_) => for_all_partitions(ErrorCode::UNKNOWN_SERVER_ERROR),
+                Err(code) => for_all_partitions(code),
             }
-            Ok(_) => for_all_partitions(ErrorCode::UNKNOWN_SERVER_ERROR),
-            Err(code) => for_all_partitions(code),
-        }
+        })
     }
 }
 

@@ -6,11 +6,10 @@
 
 use std::ops::RangeInclusive;
 
-use protocol::ErrorCode;
-use state::cluster::{ApiError, Image, MetadataVersion};
-
 /// The feature whose level is the cluster's [`MetadataVersion`].
 pub use client::health::METADATA_VERSION_FEATURE as OTTLA_METADATA_VERSION;
+use protocol::ErrorCode;
+use state::cluster::{ApiError, Image, MetadataVersion};
 pub const KAFKA_METADATA_VERSION: &str = "metadata.version";
 /// The `metadata.version` levels of Apache Kafka 4.3 and 4.4. A cluster has the first until it reaches
 /// [`KAFKA_4_4_VERSION`], and then the last. An upgrade to any of them finalizes.
@@ -35,12 +34,7 @@ pub struct Feature {
 }
 
 /// Requires that the cluster has reached `version`. The error names `what` needs it, and the `level` that enables it.
-pub fn require_finalized(
-    image: &Image,
-    version: MetadataVersion,
-    what: &str,
-    level: &str,
-) -> Result<(), ApiError> {
+pub fn require_finalized(image: &Image, version: MetadataVersion, what: &str, level: &str) -> Result<(), ApiError> {
     if image.metadata_version() >= version {
         return Ok(());
     }

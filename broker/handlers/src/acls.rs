@@ -1,6 +1,9 @@
 //! DescribeAcls, CreateAcls and DeleteAcls (KIP-11, KIP-290). Without an authorizer they return `SECURITY_DISABLED`,
 //! as in Kafka, which tools recognize and tolerate.
 
+use context::Context;
+use foundation::error::{no_controller_result, not_committed};
+use foundation::features::KAFKA_4_4_VERSION;
 use protocol::ErrorCode;
 use protocol::messages::create_acls::{AclCreation, AclCreationResult};
 use protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl};
@@ -13,10 +16,6 @@ use state::acl::{Operation, PatternType, Permission, ResourceType};
 use state::cluster::{AclBinding, AclFilter, ApiError, Command, PatternFilter};
 use state::host_range::HostRange;
 use tracing::{info, warn};
-
-use context::Context;
-use foundation::error::{no_controller_result, not_committed};
-use foundation::features::KAFKA_4_4_VERSION;
 
 /// Matches any resource type, operation or permission.
 const ANY: i8 = 1;

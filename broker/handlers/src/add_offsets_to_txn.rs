@@ -2,6 +2,8 @@
 //!
 //! v2 adds PRODUCER_FENCED (KIP-588) and v4 adds TRANSACTION_ABORTABLE (KIP-890).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::transaction::{
     AddPartitionsRequest, Partitions, TransactionRequest, TransactionResponse, TransactionVersion,
 };
@@ -10,9 +12,6 @@ use protocol::messages::AddOffsetsToTxnRequest;
 use protocol::messages::add_offsets_to_txn::*;
 use state::acl::{Operation, Resource};
 use state::cluster::OFFSETS_TOPIC;
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 2;
 

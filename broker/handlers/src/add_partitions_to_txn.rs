@@ -3,18 +3,17 @@
 //! v2 adds PRODUCER_FENCED (KIP-588). v4 adds batching and verification (KIP-890) and is sent only by brokers. v5 adds
 //! TRANSACTION_ABORTABLE.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::{PartitionCodes, each_partition, same_code_for_all};
 use coordinators::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::AddPartitionsToTxnRequest;
 use protocol::messages::add_partitions_to_txn::*;
 use state::acl::{Operation, Resource};
 use state::cluster::is_internal;
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::{PartitionCodes, each_partition, same_code_for_all};
 
 const FIRST_FENCED_VERSION: i16 = 2;
 const FIRST_BATCHED_VERSION: i16 = 4;

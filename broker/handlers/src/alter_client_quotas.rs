@@ -1,17 +1,16 @@
 //! AlterClientQuotas: sets and removes quotas (KIP-546). A change is in effect by the time it is acknowledged.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
+use context::Context;
+use foundation::error::not_committed;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::AlterClientQuotasRequest;
 use protocol::messages::alter_client_quotas::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, Command, QuotaAlteration, QuotaEntity, QuotaValue};
 use tracing::info;
-
-use context::Context;
-use foundation::error::not_committed;
 
 type Outcomes = BTreeMap<QuotaEntity, Result<(), ApiError>>;
 

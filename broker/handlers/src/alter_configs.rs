@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::AlterConfigsRequest;
 use protocol::messages::alter_configs::*;
 use state::cluster::{ApiError, ConfigAlteration, ConfigChange};
 
 use super::config_resources::{AlterResult, alter_each, check_no_duplicate_keys, resource};
-use context::Context;
 
 /// Replaces the overrides of each resource, or only validates them.
 pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> AlterConfigsResponse {

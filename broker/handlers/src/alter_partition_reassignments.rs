@@ -2,15 +2,14 @@
 //!
 //! v1 can forbid changing the replication factor (KIP-860).
 
+use context::Context;
+use foundation::error::not_committed;
 use protocol::ErrorCode;
 use protocol::messages::AlterPartitionReassignmentsRequest;
 use protocol::messages::alter_partition_reassignments::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, Command, Image, PartitionId, Reassignment, check_replicas};
 use tracing::info;
-
-use context::Context;
-use foundation::error::not_committed;
 
 /// Starts or cancels each valid reassignment. As in Kafka, reassigning a partition to its current replicas succeeds
 /// and does nothing.

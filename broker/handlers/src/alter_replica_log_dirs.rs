@@ -5,16 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use config::absolute_dir;
+use context::Context;
+use foundation::error::storage_error_code;
+use partition::PartitionKey;
 use protocol::ErrorCode;
 use protocol::messages::AlterReplicaLogDirsRequest;
 use protocol::messages::alter_replica_log_dirs::*;
 use state::acl::{Operation, Resource};
 use storage::TopicPartition;
-
-use config::absolute_dir;
-use context::Context;
-use foundation::error::storage_error_code;
-use partition::PartitionKey;
 
 /// The bytes that Kafka adds to a topic name and partition index to name a future log's directory.
 const FUTURE_SUFFIX_BYTES: usize = "-.".len() + 32 + "-future".len();

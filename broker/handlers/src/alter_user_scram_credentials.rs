@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use context::Context;
+use foundation::error::not_committed;
 use protocol::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::*;
 use protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
@@ -10,9 +12,6 @@ use security::{Mechanism, ScramCredential};
 use state::acl::Operation;
 use state::cluster::{ApiError, Command, ScramAlteration, StoredScramCredential};
 use tracing::info;
-
-use context::Context;
-use foundation::error::not_committed;
 
 type Changes = BTreeMap<i8, Option<StoredScramCredential>>;
 type ChangesByUser = BTreeMap<String, Result<Changes, ApiError>>;

@@ -5,16 +5,15 @@
 //! UNSUPPORTED_VERSION in the v0 layout, which every client can read.
 
 use bytes::Bytes;
+use cluster::PEER_CLIENT_ID_PREFIX;
+use context::Context;
+use foundation::features::{Feature, features};
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::frame;
 use protocol::messages::api_versions::*;
 use protocol::messages::{ApiVersionsRequest, EnvelopeRequest, GetTelemetrySubscriptionsRequest, PushTelemetryRequest};
 use tracing::debug;
-
-use cluster::PEER_CLIENT_ID_PREFIX;
-use context::Context;
-use foundation::features::{Feature, features};
 
 /// The first version that carries the client software name.
 const FIRST_SOFTWARE_NAME_VERSION: i16 = 3;

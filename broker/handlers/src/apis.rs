@@ -49,10 +49,7 @@ pub fn apis() -> Vec<Api> {
             0..=1,
             crate::alter_partition_reassignments::handle,
         ),
-        async_immediate::<ListPartitionReassignmentsRequest, _, _>(
-            0..=0,
-            crate::list_partition_reassignments::handle,
-        ),
+        async_immediate::<ListPartitionReassignmentsRequest, _, _>(0..=0, crate::list_partition_reassignments::handle),
         async_deferred::<OffsetDeleteRequest, _, _>(0..=0, crate::offset_delete::handle),
         async_immediate::<DescribeQuorumRequest, _, _>(0..=2, crate::describe_quorum::handle),
         async_immediate::<UpdateFeaturesRequest, _, _>(0..=2, crate::update_features::handle),
@@ -65,10 +62,7 @@ pub fn apis() -> Vec<Api> {
             0..=0,
             crate::describe_user_scram_credentials::handle,
         ),
-        async_immediate::<AlterUserScramCredentialsRequest, _, _>(
-            0..=0,
-            crate::alter_user_scram_credentials::handle,
-        ),
+        async_immediate::<AlterUserScramCredentialsRequest, _, _>(0..=0, crate::alter_user_scram_credentials::handle),
         async_immediate::<DescribeClusterRequest, _, _>(0..=2, crate::describe_cluster::handle),
         async_immediate::<UnregisterBrokerRequest, _, _>(0..=0, crate::unregister_broker::handle),
         async_immediate::<GetTelemetrySubscriptionsRequest, _, _>(0..=0, crate::get_telemetry_subscriptions::handle),
@@ -98,10 +92,7 @@ pub fn apis() -> Vec<Api> {
         async_immediate::<tiered_end::TieredEndRequest, _, _>(0..=0, crate::tiered_end::handle),
         async_immediate::<local_starts::LocalStartsRequest, _, _>(0..=0, crate::local_starts::handle),
         async_deferred::<share_state::ShareStateRequest, _, _>(0..=0, crate::share::state_operation::handle),
-        async_deferred::<write_dead_letters::WriteDeadLettersRequest, _, _>(
-            0..=0,
-            crate::share::dead_letters::write,
-        ),
+        async_deferred::<write_dead_letters::WriteDeadLettersRequest, _, _>(0..=0, crate::share::dead_letters::write),
         async_immediate::<resume_dead_letters::ResumeDeadLettersRequest, _, _>(
             0..=0,
             crate::share::dead_letters::resume,

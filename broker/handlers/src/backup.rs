@@ -1,14 +1,13 @@
 //! Backup and BackupStep: the requests of `ottla backup`, and those between brokers for a restore point.
 
+use backup::{TopicRestoreRequest, status_without_bucket};
+use context::authorization::default_error;
+use context::{Context, HandlerOutcome};
 use protocol::ErrorCode;
 use protocol::messages::backup::*;
 use protocol::messages::backup_step::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-
-use context::authorization::default_error;
-use backup::{TopicRestoreRequest, status_without_bucket};
-use context::{Context, HandlerOutcome};
 
 pub(crate) async fn handle(context: Context, request: BackupRequest) -> HandlerOutcome<BackupResponse> {
     HandlerOutcome::defer(async move {

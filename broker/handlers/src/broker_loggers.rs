@@ -1,6 +1,8 @@
 //! The BROKER_LOGGER resource of DescribeConfigs and IncrementalAlterConfigs (KIP-412). Level changes last until the
 //! process exits.
 
+use context::Context;
+use foundation::logging;
 use protocol::ErrorCode;
 use protocol::messages::describe_configs::DescribeConfigsResourceResult;
 use protocol::messages::incremental_alter_configs::AlterConfigsResource;
@@ -8,8 +10,6 @@ use state::cluster::ApiError;
 use tracing::info;
 
 use super::config_resources::{APPEND, DELETE, SET};
-use context::Context;
-use foundation::logging;
 
 /// The config source DYNAMIC_BROKER_LOGGER_CONFIG.
 const LOGGER_CONFIG_SOURCE: i8 = 6;

@@ -1,15 +1,14 @@
 //! Resolves, authorizes and alters config resources for the config APIs.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use context::Context;
+use context::authorization::default_error;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, ConfigAlteration, ConfigResource, check_topic_name};
 use tracing::info;
-
-use context::Context;
-use context::authorization::default_error;
 
 /// The wire values of Kafka's config resource types.
 pub(crate) const TOPIC: i8 = 2;

@@ -2,14 +2,13 @@
 //!
 //! v1 adds member types, for groups migrating from the classic protocol (KIP-1099).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{ClassicGroupState, DescribedConsumer, DescribedConsumerGroup, GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::consumer_group_describe::*;
 use state::acl::{Operation, Resource};
 use state::cluster::Image;
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// The wire values of the member types (KIP-1099).
 const CLASSIC: i8 = 0;

@@ -2,14 +2,13 @@
 //!
 //! In v1 the client generates its member id (KIP-1082) and may subscribe by regular expression.
 
+use config::group_intervals;
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{Assignor, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::consumer_group_heartbeat::*;
 use state::acl::{Operation, Resource};
-
-use config::group_intervals;
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_CLIENT_MEMBER_ID_VERSION: i16 = 1;
 const JOIN_EPOCH: i32 = 0;

@@ -2,19 +2,18 @@
 //!
 //! v3 adds THROTTLING_QUOTA_EXCEEDED (KIP-599).
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use access::quota::MutationQuota;
+use context::Context;
+use context::authorization::default_error;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::CreatePartitionsRequest;
 use protocol::messages::create_partitions::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 use tracing::info;
-
-use access::quota::MutationQuota;
-use context::Context;
-use context::authorization::default_error;
 
 const FIRST_THROTTLED_VERSION: i16 = 3;
 

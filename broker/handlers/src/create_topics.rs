@@ -3,9 +3,13 @@
 //! v1 adds `validate_only` and error messages, v4 broker defaults via −1 (KIP-464), v5 the topic's configs in the
 //! response (KIP-525), v6 THROTTLING_QUOTA_EXCEEDED (KIP-599), and v7 topic ids.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
+use access::quota::MutationQuota;
+use cluster::{default_schemas_cleanup_policy, follows_default_factor, new_id};
+use config::{self, DescribedConfig};
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::*;
@@ -14,11 +18,6 @@ use state::cluster::{
     ApiError, Command, MAX_PARTITIONS_PER_COMMAND, NewTopic, TopicLayout, check_topic_name, too_many_partitions,
 };
 use tracing::info;
-
-use access::quota::MutationQuota;
-use cluster::{default_schemas_cleanup_policy, follows_default_factor, new_id};
-use config::{self, DescribedConfig};
-use context::Context;
 
 const FIRST_THROTTLED_VERSION: i16 = 6;
 

@@ -4,6 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cluster::new_id;
+use config::DelegationTokenConfig;
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::create_delegation_token::*;
 use protocol::messages::describe_delegation_token::*;
@@ -15,10 +18,6 @@ use security::{HmacAlgorithm, Secret};
 use state::acl::{Operation, Resource};
 use state::cluster::{Command, DelegationToken, SecurityProtocol};
 use tracing::{info, warn};
-
-use cluster::new_id;
-use config::DelegationTokenConfig;
-use context::Context;
 
 /// The only supported principal type.
 const USER: &str = "User";
@@ -242,14 +241,14 @@ fn outcome(result: Result<i64, ErrorCode>) -> (ErrorCode, i64) {
 
 #[cfg(test)]
 mod tests {
+    use access::authn::Authenticator;
+    use config::{ConfigInput, ConfigSource, Listener, ListenerSecurity};
+    use context::Broker;
+    use context::ConnectionInfo;
+    use foundation::principal::Principal;
     use protocol::frame::RequestHeader;
 
     use super::*;
-    use access::authn::Authenticator;
-    use context::Broker;
-    use config::{ConfigInput, ConfigSource, Listener, ListenerSecurity};
-    use context::ConnectionInfo;
-    use foundation::principal::Principal;
 
     const SECRET: &str = "known to all brokers";
 

@@ -4,14 +4,13 @@
 
 use std::collections::BTreeSet;
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::DeleteGroupsRequest;
 use protocol::messages::delete_groups::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// Responds once the deletions are durable.
 pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> HandlerOutcome<DeleteGroupsResponse> {

@@ -1,21 +1,20 @@
 //! DeleteRecords: advances log start offsets.
 
-use ordered::CollectOrdered;
 use std::sync::Arc;
 use std::time::Duration;
-
-use protocol::messages::delete_records::*;
-use protocol::{ErrorCode, Uuid};
-use state::acl::{Operation, Resource};
-use tokio::time::{Instant, timeout_at};
-use tracing::{error, warn};
 
 use backup::delete_tiered_records;
 use config::check_unprotected;
 use context::Context;
 use foundation::disk_pool::{self, WriterClass};
 use foundation::error::storage_error_code;
+use ordered::CollectOrdered;
 use partition::{AwaitedFollower, Partition, Trim, save_log_starts_with};
+use protocol::messages::delete_records::*;
+use protocol::{ErrorCode, Uuid};
+use state::acl::{Operation, Resource};
+use tokio::time::{Instant, timeout_at};
+use tracing::{error, warn};
 
 /// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;

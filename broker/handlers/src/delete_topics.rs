@@ -2,20 +2,19 @@
 //!
 //! v5 adds error messages and THROTTLING_QUOTA_EXCEEDED (KIP-599). v6 adds deletion by topic id.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
+use access::quota::MutationQuota;
+use cluster::check_schemas_topic_deletion;
+use config::check_unprotected;
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::messages::DeleteTopicsRequest;
 use protocol::messages::delete_topics::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::{Command, Image};
 use tracing::info;
-
-use access::quota::MutationQuota;
-use cluster::check_schemas_topic_deletion;
-use config::check_unprotected;
-use context::Context;
 
 /// Below this version topics come as a plain list of names.
 const FIRST_ID_VERSION: i16 = 6;

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::DescribeClientQuotasRequest;
 use protocol::messages::describe_client_quotas::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, CLIENT_ID, IP, QuotaEntity, Quotas, USER};
-
-use context::Context;
 
 const MATCH_TYPE_EXACT: i8 = 0;
 const MATCH_TYPE_DEFAULT: i8 = 1;

@@ -2,6 +2,7 @@
 //!
 //! v1 adds endpoint types (KIP-919) and v2 fenced brokers (KIP-1073).
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::DescribeClusterRequest;
 use protocol::messages::describe_cluster::*;
@@ -9,7 +10,6 @@ use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 
 use super::reachable_brokers::ReachableBrokers;
-use context::Context;
 
 const ENDPOINT_TYPE_BROKER: i8 = 1;
 const ENDPOINT_TYPE_CONTROLLER: i8 = 2;

@@ -6,6 +6,10 @@ use client::health::{
     Finding, Level, WARNING_KEY, corrupt_logs, hanging_transactions, offline_logs, rejected_writes, stalled_disk,
     unfinished_tier_exits,
 };
+use config::{self, DescribedConfig};
+use context::Context;
+use foundation::memory::blocking;
+use partition::RepairStatus;
 use protocol::ErrorCode;
 use protocol::messages::DescribeConfigsRequest;
 use protocol::messages::describe_configs::*;
@@ -15,10 +19,6 @@ use storage::TopicPartition;
 
 use super::broker_loggers;
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC, authorize_configs};
-use config::{self, DescribedConfig};
-use context::Context;
-use foundation::memory::blocking;
-use partition::RepairStatus;
 
 /// The config type of an unknown key.
 const UNKNOWN_TYPE: i8 = 0;

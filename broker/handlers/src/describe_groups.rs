@@ -2,14 +2,13 @@
 //!
 //! v3 adds authorized operations, v4 static members, and v6 GROUP_ID_NOT_FOUND for an unknown group (KIP-1043).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{ClassicGroupState, GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::DescribeGroupsRequest;
 use protocol::messages::describe_groups::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_NOT_FOUND_VERSION: i16 = 6;
 

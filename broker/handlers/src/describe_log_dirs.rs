@@ -5,17 +5,16 @@
 //!
 //! v4 adds the volume's total and usable bytes (KIP-827). v5 adds cordoned directories (KIP-1066).
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
+use config::absolute_dir;
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::DescribeLogDirsRequest;
 use protocol::messages::describe_log_dirs::*;
 use state::acl::{Operation, Resource};
 use storage::dir_set::ListedDir;
-
-use config::absolute_dir;
-use context::Context;
 
 /// Describes every directory of `log.dirs`.
 pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {

@@ -1,11 +1,10 @@
 //! DescribeProducers: each partition's producer state and open transactions (KIP-664).
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::DescribeProducersRequest;
 use protocol::messages::describe_producers::*;
 use state::acl::{Operation, Resource};
-
-use context::Context;
 
 pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
     let mut topics = Vec::with_capacity(request.topics.len());

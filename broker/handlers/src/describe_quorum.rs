@@ -4,16 +4,14 @@
 //!
 //! Clients request the metadata log by its Kafka name, partition 0 of `__cluster_metadata`.
 
+use context::Context;
+use foundation::clock;
 use protocol::messages::DescribeQuorumRequest;
 use protocol::messages::describe_quorum::*;
 use protocol::{ErrorCode, Uuid};
 use raft::{MemberDescription, QuorumDescription};
 use state::acl::Operation;
 use state::cluster::ApiError;
-
-use foundation::clock;
-use cluster::LatencyClass;
-use context::Context;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
 const METADATA_PARTITION: i32 = 0;

@@ -1,8 +1,9 @@
 //! DescribeTopicPartitions: paginated topic metadata (KIP-966).
 
-use ordered::OrderBy;
 use std::sync::Arc;
 
+use context::Context;
+use ordered::OrderBy;
 use protocol::ErrorCode;
 use protocol::messages::DescribeTopicPartitionsRequest;
 use protocol::messages::describe_topic_partitions::*;
@@ -10,7 +11,6 @@ use state::acl::{Operation, Resource};
 use state::cluster::Topic;
 
 use super::reachable_brokers::ReachableBrokers;
-use context::Context;
 
 /// The maximum number of partitions per response (`max.request.partition.size.limit`).
 const MAX_PARTITIONS_PER_RESPONSE: usize = 2000;

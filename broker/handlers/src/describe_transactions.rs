@@ -1,13 +1,12 @@
 //! DescribeTransactions: the state of transactional ids (KIP-664).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::transaction::{DescribedTransaction, TransactionRequest, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::DescribeTransactionsRequest;
 use protocol::messages::describe_transactions::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 pub(crate) async fn handle(
     context: Context,

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::DescribeUserScramCredentialsRequest;
 use protocol::messages::describe_user_scram_credentials::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, Image};
-
-use context::Context;
 
 /// Lists the mechanisms of the named users, or of all users, whether or not any listener enables them.
 pub(crate) async fn handle(

@@ -2,17 +2,16 @@
 //!
 //! v1 adds unclean elections and a top-level error (KIP-460). v2 is flexible.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::ElectLeadersRequest;
 use protocol::messages::elect_leaders::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, Command, ElectionKind, Image, NO_LEADER, PartitionId, PartitionState};
 use tracing::info;
-
-use context::Context;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;

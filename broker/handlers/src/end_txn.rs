@@ -5,13 +5,12 @@
 //!
 //! The response is sent once the decision is durable. Markers are written afterwards.
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::transaction::{ProducerResponse, TransactionRequest, TransactionResponse, TransactionVersion};
 use protocol::messages::EndTxnRequest;
 use protocol::messages::end_txn::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 2;
 const FIRST_EPOCH_BUMP_VERSION: i16 = 5;

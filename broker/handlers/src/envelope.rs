@@ -4,13 +4,12 @@
 
 use std::net::IpAddr;
 
-use protocol::ErrorCode;
-use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
-
 use access::authz::Caller;
 use context::{Context, HandlerOutcome};
 use foundation::panics::contained;
 use foundation::principal::Principal;
+use protocol::ErrorCode;
+use protocol::messages::{EnvelopeRequest, EnvelopeResponse};
 use registry_service::{RawRequest, encode_response, internal_error};
 
 /// Whether the envelope holds a Schema Registry request. Those are JSON objects, and no Kafka request starts with `{`.
@@ -33,10 +32,7 @@ pub fn original_client(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)
 }
 
 /// Handles a forwarded Schema Registry request as the original client.
-pub fn handle_registry_request(
-    context: Context,
-    envelope: &EnvelopeRequest,
-) -> HandlerOutcome<EnvelopeResponse> {
+pub fn handle_registry_request(context: Context, envelope: &EnvelopeRequest) -> HandlerOutcome<EnvelopeResponse> {
     let error_response = |error_code| EnvelopeResponse { error_code, response_data: None };
     let Some((request, (principal, host))) = RawRequest::decode(&envelope.request_data).zip(original_client(envelope))
     else {

@@ -1,9 +1,8 @@
 //! FenceStandalone: stops this node if it is standalone only because its data directory was lost or rolled back.
 
+use context::Context;
 use protocol::messages::fence_standalone::*;
 use state::acl::Operation;
-
-use context::Context;
 
 pub(crate) async fn handle(context: Context, request: FenceStandaloneRequest) -> FenceStandaloneResponse {
     if let Err(denied) = context.check_cluster(Operation::ClusterAction) {

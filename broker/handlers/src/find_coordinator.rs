@@ -3,12 +3,11 @@
 //! v1 adds coordinator types and v4 batching (KIP-699). The internal topic is created before responding, so the client
 //! does not have to retry.
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::*;
 use state::acl::{Operation, Resource};
-
-use context::Context;
 
 const FIRST_BATCHED_VERSION: i16 = 4;
 const KEY_TYPE_GROUP: i8 = 0;

@@ -1,9 +1,8 @@
 //! GetTelemetrySubscriptions: tells a client which metrics to push, and how often (KIP-714).
 
-use protocol::messages::get_telemetry_subscriptions::*;
-
 use cluster::new_id;
 use context::Context;
+use protocol::messages::get_telemetry_subscriptions::*;
 use telemetry::ACCEPTED_CODECS;
 
 /// Returns the union of the subscriptions that match the client, which is usually empty.

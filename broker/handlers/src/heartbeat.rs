@@ -2,13 +2,12 @@
 //!
 //! v3 adds static members (KIP-345).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// Passes the heartbeat to the group coordinator, which responds without waiting for its log to be committed.
 pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HandlerOutcome<HeartbeatResponse> {

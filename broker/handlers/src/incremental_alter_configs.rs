@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::IncrementalAlterConfigsRequest;
 use protocol::messages::incremental_alter_configs::*;
@@ -12,7 +13,6 @@ use super::broker_loggers;
 use super::config_resources::{
     APPEND, AlterResult, BROKER, BROKER_LOGGER, DELETE, SET, SUBTRACT, alter_each, check_no_duplicate_keys, resource,
 };
-use context::Context;
 
 /// Alters each resource, or only validates the change.
 pub(crate) async fn handle(

@@ -6,14 +6,13 @@
 
 use std::time::Duration;
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::transaction::{ProducerResponse, TransactionRequest, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::InitProducerIdRequest;
 use protocol::messages::init_producer_id::*;
 use state::acl::{Operation, Resource, ResourceType};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 4;
 /// The backoff and timeout with which the broker waits for the producer's previous transaction to complete. Waiting is

@@ -3,14 +3,13 @@
 //! v1 adds the rebalance timeout (KIP-62), v4 required member ids (KIP-394), v5 static members (KIP-345), v7 the
 //! protocol type, v8 the reason (KIP-800), and v9 `skip_assignment` (KIP-814).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, JoinRequest, JoinResponse};
 use protocol::ErrorCode;
 use protocol::messages::JoinGroupRequest;
 use protocol::messages::join_group::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_REBALANCE_TIMEOUT_VERSION: i16 = 1;
 const FIRST_KNOWN_MEMBER_VERSION: i16 = 4;

@@ -2,14 +2,13 @@
 //!
 //! v3 adds batching and removal by instance id (KIP-345). v5 adds the reason (KIP-800).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, LeaveRequest, LeaveResponse, LeavingMember};
 use protocol::ErrorCode;
 use protocol::messages::LeaveGroupRequest;
 use protocol::messages::leave_group::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// Older versions remove one member and report its error at the top level.
 const FIRST_BATCHED_VERSION: i16 = 3;

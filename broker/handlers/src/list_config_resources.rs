@@ -2,9 +2,10 @@
 //!
 //! v0 lists only client metrics subscriptions (KIP-1000). v1 supports all resource types (KIP-1142).
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::ListConfigResourcesRequest;
 use protocol::messages::list_config_resources::*;
@@ -12,7 +13,6 @@ use state::acl::{Operation, Resource};
 use state::cluster::{ConfigResource as StoredResource, Image};
 
 use super::config_resources::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use context::Context;
 
 const ALL_TYPES: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 

@@ -2,14 +2,13 @@
 //!
 //! v4 adds states (KIP-518) and v5 types (KIP-848).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, ListRequest};
 use protocol::ErrorCode;
 use protocol::messages::ListGroupsRequest;
 use protocol::messages::list_groups::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// Lists the groups of all local coordinators that the client may describe.
 pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> HandlerOutcome<ListGroupsResponse> {

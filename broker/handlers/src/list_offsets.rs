@@ -9,14 +9,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use context::Context;
+use partition::Partition;
 use protocol::ErrorCode;
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::*;
 use state::acl::{Operation, Resource};
 use tokio::time::{Instant, timeout_at};
-
-use context::Context;
-use partition::Partition;
 
 const READ_COMMITTED: i8 = 1;
 /// A consumer's replica id. Other values identify followers and debugging tools.

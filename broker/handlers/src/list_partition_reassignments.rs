@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
+use context::Context;
 use protocol::messages::ListPartitionReassignmentsRequest;
 use protocol::messages::list_partition_reassignments::*;
 use state::acl::Operation;
 use state::cluster::{ApiError, PartitionState, Topic};
-
-use context::Context;
 
 /// Lists the reassignments of the requested partitions, or of all partitions. Omits partitions that are unknown or not
 /// being reassigned.

@@ -2,15 +2,14 @@
 //!
 //! v1 adds a duration filter (KIP-994) and v2 an id pattern (KIP-1152).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::transaction::{ListRequest, TransactionRequest, TransactionResponse};
 use protocol::ErrorCode;
 use protocol::messages::ListTransactionsRequest;
 use protocol::messages::list_transactions::*;
 use re2::{Pattern, PatternError};
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// Lists the transactions that match all filters and that the client may describe.
 pub(crate) async fn handle(

@@ -1,9 +1,8 @@
 //! LocalStarts: tells another replica of a partition that leaves tiered storage where this broker's log starts.
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::local_starts::*;
-
-use context::Context;
 
 pub(crate) async fn handle(context: Context, request: LocalStartsRequest) -> LocalStartsResponse {
     if let Err(error) = context.check_other_broker() {

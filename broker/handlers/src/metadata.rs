@@ -6,11 +6,12 @@
 //!
 //! An auto-created topic is returned with its leaders in the same response, so clients need not retry.
 
-use ordered::OrderBy;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use context::Context;
+use ordered::OrderBy;
 use protocol::messages::MetadataRequest;
 use protocol::messages::metadata::*;
 use protocol::{ErrorCode, Uuid};
@@ -19,7 +20,6 @@ use state::cluster::{Image, PartitionState, Topic};
 use tokio::time::timeout;
 
 use super::reachable_brokers::ReachableBrokers;
-use context::Context;
 
 /// The first version with `allow_auto_topic_creation`. Earlier versions always allow auto-creation.
 const FIRST_AUTO_CREATE_FLAG_VERSION: i16 = 4;

@@ -2,12 +2,11 @@
 
 use bytes::Bytes;
 use client::mirror::{Action, MirrorStatus, Verb};
+use context::{Context, HandlerOutcome};
 use protocol::ErrorCode;
 use protocol::messages::mirror::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-
-use context::{Context, HandlerOutcome};
 
 /// Far more than three patterns need.
 const ACTION_MAX_BYTES: usize = 256 << 10;

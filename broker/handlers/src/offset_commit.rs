@@ -6,15 +6,14 @@
 //! v1 has the generation and a timestamp, and v2 to v4 a retention time. v6 adds leader epochs (KIP-320), v7 static
 //! members (KIP-345), v9 member epochs and v10 topic ids (KIP-848).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
 use protocol::messages::OffsetCommitRequest;
 use protocol::messages::offset_commit::*;
 use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 use state::cluster::Image;
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 const FIRST_ID_VERSION: i16 = 10;

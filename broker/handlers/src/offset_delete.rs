@@ -1,13 +1,12 @@
 //! OffsetDelete: deletes a group's offsets for topics that it is not subscribed to (KIP-496).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, TopicPartitionIndexes};
 use protocol::ErrorCode;
 use protocol::messages::OffsetDeleteRequest;
 use protocol::messages::offset_delete::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 /// A topic and the result for each partition.
 type TopicResult = (String, Vec<(i32, ErrorCode)>);

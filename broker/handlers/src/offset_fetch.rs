@@ -3,6 +3,8 @@
 //! From v2, null selects all topics. v5 adds leader epochs, v7 `require_stable` (KIP-447), v8 multiple groups
 //! (KIP-709), v9 member epochs and v10 topic ids (KIP-848).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::{CoordinatorResponseFuture, expect_response};
 use coordinators::group::{
     FetchedGroup, FetchedTopic, GroupRequest, GroupResponse, OffsetFetchGroup, TopicPartitionIndexes, Topics,
 };
@@ -12,8 +14,6 @@ use protocol::{ErrorCode, Uuid};
 use state::acl::{Operation, Resource};
 
 use super::offset_commit::topic_id;
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::{CoordinatorResponseFuture, expect_response};
 
 const FIRST_BATCHED_VERSION: i16 = 8;
 const FIRST_ID_VERSION: i16 = 10;

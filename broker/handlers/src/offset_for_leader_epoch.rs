@@ -3,12 +3,11 @@
 //!
 //! v2 adds the client's current leader epoch (KIP-320) and v3 the replica id.
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::OffsetForLeaderEpochRequest;
 use protocol::messages::offset_for_leader_epoch::*;
 use state::acl::{Operation, Resource};
-
-use context::Context;
 
 /// For each partition, returns the largest known epoch not above the requested one and its end offset. Both are −1 if
 /// there is none.

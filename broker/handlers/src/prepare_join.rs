@@ -3,14 +3,13 @@
 //! The joining node still has to authenticate on that listener like any other node.
 
 use client::health::is_loopback_host;
+use cluster::JoinRequest;
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::prepare_join::*;
 use state::acl::Operation;
 use state::cluster::ApiError;
 use tracing::warn;
-
-use cluster::JoinRequest;
-use context::Context;
 
 pub(crate) async fn handle(context: Context, request: PrepareJoinRequest) -> PrepareJoinResponse {
     match controller_address(&context, request).await {

@@ -1,11 +1,10 @@
 //! PushTelemetry: receives a client's subscribed metrics (KIP-714).
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::push_telemetry::*;
 use tokio::sync::Semaphore;
 use tracing::{debug, warn};
-
-use context::Context;
 
 /// Limits concurrent decompression and decoding. Further pushes wait, which blocks their connections.
 static DECODE_PERMITS: Semaphore = Semaphore::const_new(2);

@@ -3,14 +3,13 @@
 //! AddRaftVoter v1 can ask for a response before the change is committed; Ottla always responds afterwards. The new
 //! voter's listeners are ignored, because a node announces its own address.
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use raft::{QuorumChange, VoterKey};
 use state::acl::Operation;
 use state::cluster::ApiError;
 use tracing::warn;
-
-use context::Context;
 
 pub(crate) async fn add(context: Context, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
     let voter = VoterKey { node_id: request.voter_id, directory_id: request.voter_directory_id.0 };

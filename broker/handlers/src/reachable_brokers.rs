@@ -1,12 +1,11 @@
 //! Determines which brokers a client can reach, and the resulting leaders and offline replicas.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use state::cluster::{Image, NO_LEADER, PartitionState};
-
-use context::Context;
 
 /// The unfenced brokers that have the listener on which the client connected.
 pub(super) struct ReachableBrokers(BTreeSet<i32>);

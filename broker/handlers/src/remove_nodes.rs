@@ -1,16 +1,15 @@
 //! RemoveNodes: starts or cancels the removal of nodes, and lists the nodes with their progress.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use context::Context;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::remove_nodes::*;
 use raft::QuorumChange;
 use state::acl::Operation;
 use state::cluster::{ApiError, Command, NodeChange};
 use tracing::{info, warn};
-
-use context::Context;
 
 /// The maximum number of nodes in one request, which keeps its command small.
 const NODES_MAX: usize = 1000;

@@ -4,22 +4,18 @@
 
 use std::sync::Arc;
 
+use access::authn::SaslReply;
 use bytes::{BufMut, Bytes, BytesMut};
+use context::{ConnectionInfo, Context, HandlerOutcome};
 use protocol::ErrorCode;
 use protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use tokio::time::sleep;
-
-use access::authn::SaslReply;
-use context::{ConnectionInfo, Context, HandlerOutcome};
 
 /// The first version that returns the session lifetime.
 const FIRST_LIFETIME_VERSION: i16 = 1;
 
 /// Passes the client's SASL message to the mechanism chosen by SaslHandshake, and responds with the result.
-pub async fn handle(
-    context: Context,
-    request: SaslAuthenticateRequest,
-) -> HandlerOutcome<SaslAuthenticateResponse> {
+pub async fn handle(context: Context, request: SaslAuthenticateRequest) -> HandlerOutcome<SaslAuthenticateResponse> {
     let connection = &context.connection;
     let Some(session) = &connection.session else { return HandlerOutcome::Respond(illegal_state_response()) };
     match session.authenticate(request.auth_bytes, context.version >= FIRST_LIFETIME_VERSION).await {

@@ -2,13 +2,12 @@
 //!
 //! After a v1 handshake, SASL messages travel in SaslAuthenticate (KIP-152). After a v0 handshake, they are raw frames.
 
-use protocol::ErrorCode;
-use protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
-use tokio::time::sleep;
-
 use access::authn::HandshakeOutcome;
 use cluster::PEER_CLIENT_ID_PREFIX;
 use context::{Context, HandlerOutcome};
+use protocol::ErrorCode;
+use protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
+use tokio::time::sleep;
 
 /// Returns the enabled mechanisms. Closes the connection if the requested one is not among them.
 pub(crate) async fn handle(context: Context, request: SaslHandshakeRequest) -> HandlerOutcome<SaslHandshakeResponse> {

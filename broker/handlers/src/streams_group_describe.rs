@@ -2,16 +2,16 @@
 //!
 //! v1 adds the assignor's name and topology descriptions (KIP-1331), which Ottla does not store.
 
+use context::Context;
+use context::authorization::default_error;
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, Topics};
 use protocol::ErrorCode;
 use protocol::messages::streams_group_describe::*;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 
-use context::authorization::default_error;
 use super::streams_group_heartbeat::check_group;
-use context::Context;
-use coordinator_runtime::expect_response;
 
 /// The statuses of a topology description.
 const NOT_REQUESTED: i8 = 0;

@@ -2,10 +2,15 @@
 //!
 //! v1 adds the status for missing client tags, and topology descriptions (KIP-1331), which Ottla never requests.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use config::streams_settings;
+use context::authorization::default_error;
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, StreamsHeartbeat, StreamsHeartbeatOutcome, Topics};
+use foundation::features::{STREAMS_GROUPS_VERSION, require_finalized};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::streams_group_heartbeat::*;
@@ -14,11 +19,6 @@ use state::cluster::{ApiError, check_topic_name, is_internal};
 use tracing::warn;
 
 use super::create_topics;
-use config::streams_settings;
-use context::authorization::default_error;
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
-use foundation::features::{STREAMS_GROUPS_VERSION, require_finalized};
 
 const FIRST_TAG_STATUS_VERSION: i16 = 1;
 /// The number of internal topics that one heartbeat creates, which bounds the memory of the creation.

@@ -2,14 +2,13 @@
 //!
 //! v3 adds static members (KIP-345), and v5 the protocol type and name (KIP-559).
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, SyncRequest, Topics};
 use protocol::ErrorCode;
 use protocol::messages::SyncGroupRequest;
 use protocol::messages::sync_group::*;
 use state::acl::{Operation, Resource};
-
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
 
 const FIRST_PROTOCOL_VERSION: i16 = 5;
 

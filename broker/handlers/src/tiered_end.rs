@@ -1,10 +1,9 @@
 //! TieredEnd: tells a follower where to start its log, so that it need not copy what tiered storage has.
 
-use protocol::ErrorCode;
-use protocol::messages::tiered_end::*;
-
 use context::Context;
 use foundation::disk_pool::{self, WriterClass};
+use protocol::ErrorCode;
+use protocol::messages::tiered_end::*;
 
 pub(crate) async fn handle(context: Context, request: TieredEndRequest) -> TieredEndResponse {
     find(&context, &request).await.unwrap_or_else(|error_code| TieredEndResponse { error_code, ..Default::default() })

@@ -6,7 +6,10 @@
 
 use std::sync::Arc;
 
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::{TransactionalRequest, TxnProducer, TxnSupport, expect_response};
 use coordinators::group::{CommitPartition, CommitTopic, CommitTopicResult, Committer, GroupRequest, GroupResponse};
+use foundation::disk_pool::WriterClass;
 use protocol::messages::TxnOffsetCommitRequest;
 use protocol::messages::txn_offset_commit::*;
 use protocol::{ErrorCode, Uuid};
@@ -14,9 +17,6 @@ use state::acl::{Operation, Resource};
 use storage::{TransactionCheck, VerificationRequest};
 
 use super::offset_commit::{topic_result, with_code};
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::{TransactionalRequest, TxnProducer, TxnSupport, expect_response};
-use foundation::disk_pool::WriterClass;
 
 const FIRST_ABORTABLE_VERSION: i16 = 4;
 const FIRST_IMPLICIT_ADD_VERSION: i16 = 5;

@@ -1,13 +1,12 @@
 //! UnregisterBroker: permanently removes a broker's registration (KIP-631).
 
+use context::Context;
 use protocol::messages::UnregisterBrokerRequest;
 use protocol::messages::unregister_broker::*;
 use raft::QuorumChange;
 use state::acl::Operation;
 use state::cluster::ApiError;
 use tracing::{info, warn};
-
-use context::Context;
 
 /// Unregisters an offline broker, whose node also leaves the metadata quorum. Unlike Kafka, rejects a live broker,
 /// whose clients would otherwise be stranded.

@@ -1,15 +1,12 @@
 //! UnregisterController: removes a controller that no longer votes from the cluster (KIP-1312).
 
-use protocol::ErrorCode;
+use context::Context;
 use protocol::messages::UnregisterControllerRequest;
 use protocol::messages::unregister_controller::*;
 use raft::QuorumChange;
 use state::acl::Operation;
 use state::cluster::ApiError;
 use tracing::{info, warn};
-
-use context::Context;
-use foundation::features::KAFKA_4_4_VERSION;
 
 /// Unlike Kafka, rejects a voter, because a controller has no registration apart from its membership in the quorum.
 pub(crate) async fn handle(context: Context, request: UnregisterControllerRequest) -> UnregisterControllerResponse {

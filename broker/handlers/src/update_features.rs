@@ -7,6 +7,11 @@
 //! other feature has a single fixed level (`features.rs`): a request for that level is a no-op, and any other update is
 //! rejected, with Kafka's message where Kafka would also reject it.
 
+use context::Context;
+use foundation::features::{
+    Feature, KAFKA_METADATA_LEVELS, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION,
+    SHARE_GROUPS_VERSION, SHARE_VERSION, STREAMS_GROUPS_VERSION, STREAMS_VERSION, features,
+};
 use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;
 use protocol::messages::update_features::*;
@@ -14,12 +19,6 @@ use raft::QuorumChange;
 use state::acl::Operation;
 use state::cluster::{ApiError, MetadataVersion};
 use tracing::info;
-
-use context::Context;
-use foundation::features::{
-    Feature, KAFKA_METADATA_LEVELS, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION,
-    SHARE_GROUPS_VERSION, SHARE_VERSION, STREAMS_GROUPS_VERSION, STREAMS_VERSION, features,
-};
 
 const UPGRADE: i8 = 1;
 /// The upgrade types: upgrade, safe downgrade and unsafe downgrade.

@@ -4,14 +4,13 @@
 //! v1 is flexible. v2 adds the transaction version (KIP-1228); with transaction version 2, a marker has a newer epoch
 //! than the records.
 
+use context::{Context, HandlerOutcome};
 use coordinators::transaction::Partitions;
 use protocol::ErrorCode;
 use protocol::messages::WriteTxnMarkersRequest;
 use protocol::messages::write_txn_markers::*;
 use state::acl::{Operation, Resource};
 use storage::TxnMarker;
-
-use context::{Context, HandlerOutcome};
 
 /// Writes the markers and responds once they are committed. The sender needs one of two permissions on the cluster:
 /// `ClusterAction` (a coordinator) or `Alter` (an operator aborting a transaction).

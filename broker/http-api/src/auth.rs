@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use access::authn::{HttpAuthenticator, RequestSource};
+use foundation::principal::Principal;
 use state::acl::{Operation, Resource};
 use tokio::time::sleep;
 
@@ -13,8 +15,6 @@ use super::request_pipeline::Exchange;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, HttpClient, RoutePolicy};
 use super::{ListenerState, cors};
-use access::authn::{HttpAuthenticator, RequestSource};
-use foundation::principal::Principal;
 
 /// The Basic authentication challenge, which browsers, curl and Prometheus all support.
 const CHALLENGE: &str = "Basic realm=\"Ottla\", charset=\"UTF-8\"";

@@ -6,6 +6,9 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
+use access::authn::{ListenerCertificates, principal_by_certificate, run_limited};
+use foundation::mutex::lock;
+use foundation::principal::Principal;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use security::explain_tls;
@@ -23,9 +26,6 @@ use super::request_pipeline::Exchange;
 use super::response::ResponseBody;
 use super::routes::HttpClient;
 use super::transport::{Stream, Transport};
-use access::authn::{ListenerCertificates, principal_by_certificate, run_limited};
-use foundation::mutex::lock;
-use foundation::principal::Principal;
 
 /// Limit for the request line and headers, and for hyper's buffers. It leaves room for large cookies, because browsers
 /// send the cookies of every service on a host.

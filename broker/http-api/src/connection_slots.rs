@@ -12,11 +12,11 @@ use std::sync::{Arc, Mutex, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use foundation::mutex::lock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::concurrency_limits::Pool;
-use foundation::mutex::lock;
 
 /// The timeout for the TLS handshake and a connection's first byte. It applies again to the request line and headers,
 /// from their first byte.

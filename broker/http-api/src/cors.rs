@@ -1,9 +1,10 @@
 //! Cross-origin resource sharing (CORS): lets web pages from configured origins call the Schema Registry.
 
+use config::CorsConfig;
+
 use super::csrf::{is_json, matches_pattern};
 use super::head::RequestHead;
 use super::response::HttpResponse;
-use config::CorsConfig;
 
 /// How long a browser may cache the result of a preflight request.
 const MAX_AGE_SECONDS: &str = "1800";

@@ -32,21 +32,18 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
-use tracing::{info, warn};
-
 use access::authn::ListenerCertificates;
+use concurrency_limits::PoolPermits;
 use config::{HttpListener, HttpService};
+use connection_slots::Slots;
 use context::health::Health;
 use foundation::memory::ByteBudget;
-
-use concurrency_limits::PoolPermits;
-use connection_slots::Slots;
-
 pub use main_routes::MainRoutes;
 pub use registry_routes::RegistryRoutes;
 pub use routes::Routes;
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+use tracing::{info, warn};
 
 /// A listener's connection limit is the memory limit divided by this, clamped to [`CONNECTIONS_RANGE`]. A connection
 /// takes about 20 KB, and up to 100 KB with TLS and full buffers.

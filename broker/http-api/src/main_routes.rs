@@ -5,6 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::{HttpListener, Roles};
+use context::health::Health;
+use foundation::panics;
 use serde_json::json;
 use state::acl::Operation;
 use tokio::sync::mpsc;
@@ -13,9 +16,6 @@ use super::concurrency_limits::Pool;
 use super::console;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
-use config::{HttpListener, Roles};
-use context::health::Health;
-use foundation::panics;
 
 const INDEX: &str = "/livez\n/readyz\n/restartz\n/metrics\n/public_metrics\n/version\n";
 

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use access::authz::Caller;
+use context::Broker;
+use context::health::Health;
 use registry::Response as RegistryResponse;
+use registry_service::RawRequest;
 
 use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, HostCheck, Request, ResponseFuture, RoutePolicy, Routes};
-use access::authz::Caller;
-use context::Broker;
-use context::health::Health;
-use registry_service::RawRequest;
 
 /// Fits the largest schema with its references, plus JSON overhead.
 const BODY_MAX_BYTES: usize = 2 * schemas::TEXT_MAX_BYTES;

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use foundation::memory::BytePermit;
+use foundation::panics::{self, Panicked};
 use hyper::body::{Body, Incoming};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -17,8 +19,6 @@ use super::head::RequestHead;
 use super::response::{HttpResponse, ResponseBody};
 use super::routes::{HttpClient, Request};
 use super::{ListenerState, cors};
-use foundation::memory::BytePermit;
-use foundation::panics::{self, Panicked};
 
 /// The timeout for reading a whole request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,15 +8,15 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use access::authz::{AccessControl, Caller, HTTP_API_KEY};
 use bytes::Bytes;
+use foundation::principal::Principal;
 use state::acl::{Operation, Resource};
 
 use super::concurrency_limits::Pool;
 use super::connection_slots::Slot;
 use super::head::RequestHead;
 use super::response::HttpResponse;
-use access::authz::{AccessControl, Caller, HTTP_API_KEY};
-use foundation::principal::Principal;
 
 /// A future that produces a response.
 pub(crate) type ResponseFuture<'a> = Pin<Box<dyn Future<Output = HttpResponse> + Send + 'a>>;

@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::RunningBroker;
 use bytes::Bytes;
+use config::{ConfigInput, ConfigSource};
+use context::health::{Health, Phase};
 use security::base64;
 use state::acl::Operation;
 use state::cluster::{Command, ScramAlteration};
@@ -18,9 +21,6 @@ use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
 use super::{HttpServer, fuzzed, serve};
-use config::{ConfigInput, ConfigSource};
-use context::health::{Health, Phase};
-use broker::RunningBroker;
 
 const BODY_MAX_BYTES: usize = 100_000;
 /// A response size that exceeds both the memory budget for responses and the socket buffers.

@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use foundation::mutex::lock;
 use hyper::rt::ReadBufCursor;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop::unconstrained;
 
 use super::connection_slots::Slot;
 use super::framing::FramingCheck;
-use foundation::mutex::lock;
 
 const READ_BYTES: usize = 8 << 10;
 const READ_AHEAD_BYTES: usize = 64 << 10;

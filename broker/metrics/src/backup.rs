@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use foundation::clock::wall_ms;
+use partition::remote::{RemoteCounter, RemoteStorage};
 use protocol::Uuid;
 
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::scrape_snapshot::ScrapeView;
-use foundation::clock::wall_ms;
-use partition::remote::{RemoteCounter, RemoteStorage};
 
 const COUNTERS: [(&str, RemoteCounter, &str); 10] = [
     ("remotecopybytes", RemoteCounter::CopyBytes, "Bytes of slices uploaded."),

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
+use foundation::instruments::{Counter, Histogram};
+use futures_util::future::BoxFuture;
 use protocol::Uuid;
 use state::cluster::{Change, Image, NO_LEADER, PartitionState, changes};
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use cluster::Cluster;
-use foundation::instruments::{Counter, Histogram};
 
 /// ISR shrinks and expansions of partitions that this broker leads.
 pub(super) static ISR_SHRINKS: Counter = Counter::new();
@@ -34,23 +34,25 @@ struct ElectionEvents {
 }
 
 /// Counts ISR changes and leader elections until `stop` changes. Not needed on a single node.
-pub async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut images = cluster.applied_images();
-    let mut observer = ElectionObserver::new(cluster.node_id(), Arc::clone(&images.borrow_and_update()));
-    loop {
-        tokio::select! {
-            changed = images.changed() => if changed.is_err() { return },
-            _ = stop.changed() => return,
+pub fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut images = cluster.applied_images();
+        let mut observer = ElectionObserver::new(cluster.node_id(), Arc::clone(&images.borrow_and_update()));
+        loop {
+            tokio::select! {
+                changed = images.changed() => if changed.is_err() { return },
+                _ = stop.changed() => return,
+            }
+            let image = Arc::clone(&images.borrow_and_update());
+            let events = observer.compare(image, Instant::now(), &cluster.quorum().heartbeat_ages());
+            ISR_SHRINKS.add(events.shrinks);
+            ISR_EXPANDS.add(events.expands);
+            if cluster.quorum().is_controller() {
+                events.elections.into_iter().for_each(|waited| ELECTIONS.record_time(waited));
+                UNCLEAN_ELECTIONS.add(events.unclean);
+            }
         }
-        let image = Arc::clone(&images.borrow_and_update());
-        let events = observer.compare(image, Instant::now(), &cluster.quorum().heartbeat_ages());
-        ISR_SHRINKS.add(events.shrinks);
-        ISR_EXPANDS.add(events.expands);
-        if cluster.quorum().is_controller() {
-            events.elections.into_iter().for_each(|waited| ELECTIONS.record_time(waited));
-            UNCLEAN_ELECTIONS.add(events.unclean);
-        }
-    }
+    })
 }
 
 struct ElectionObserver {

@@ -3,7 +3,6 @@
 use std::fmt::{Display, Write};
 
 use bytes::Bytes;
-
 use foundation::instruments::{Histogram, HistogramSnapshot};
 
 /// A chunk is sent once it reaches this size.

@@ -1,16 +1,15 @@
 //! Collects group state from the group coordinators, once per scrape.
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use coordinators::group::{GroupRequest, GroupResponse, ListRequest, OffsetFetchGroup, OffsetFetchRequest, Topics};
-use tokio::time::timeout;
-
 use context::Broker;
 use coordinator_runtime::CoordinatorResponseFuture;
+use coordinators::group::{GroupRequest, GroupResponse, ListRequest, OffsetFetchGroup, OffsetFetchRequest, Topics};
 use foundation::instruments::Counter;
+use ordered::OrderBy;
+use tokio::time::timeout;
 
 /// Timeout for collecting from all coordinators together.
 const COLLECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,5 +1,7 @@
 //! Broker and controller metrics, named after Kafka's MBeans.
 
+use context::health::Phase;
+use partition::FLUSH_STATS;
 use state::cluster::NO_LEADER;
 
 use super::elections::{ELECTIONS, UNCLEAN_ELECTIONS};
@@ -7,8 +9,6 @@ use super::exposition::Exposition;
 use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
 use super::scrape_snapshot::ScrapeView;
 use super::window_rotation;
-use context::health::Phase;
-use partition::FLUSH_STATS;
 
 /// Writes the broker state, which is available before startup completes.
 pub(super) fn write_state(phase: Phase, out: &mut Exposition<'_>) {

@@ -1,13 +1,14 @@
 //! Metrics of groups and their offsets, named after Kafka's MBeans.
 
+use coordinator_runtime::GROUP_LOAD_TIMES;
+use foundation::instruments::RateWindow;
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Gauge, Untyped};
 use super::group_snapshot::GroupCounts;
 use super::scrape_snapshot::ScrapeView;
 use super::transactions::write_load_times;
-use coordinator_runtime::GROUP_LOAD_TIMES;
-use foundation::instruments::RateWindow;
 
 const PREFIX: &str = "kafka_server_group_coordinator_metrics";
 /// The prefix of Kafka's older metric names.

@@ -1,11 +1,12 @@
 //! Metadata quorum and metadata log metrics, named after Kafka's MBeans.
 
+use cluster::METADATA_ERRORS;
+use foundation::instruments::RateWindow;
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::Gauge;
 use super::scrape_snapshot::ScrapeView;
-use cluster::METADATA_ERRORS;
-use foundation::instruments::RateWindow;
 
 /// Recent samples of three counters, for computing rates: appended entries, committed entries and total commit latency
 /// in microseconds.

@@ -1,11 +1,12 @@
 //! Replica, ISR and replication metrics, named after Kafka's MBeans.
 
+use foundation::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
+
 use super::elections::{ISR_EXPANDS, ISR_SHRINKS};
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::exposition::{Exposition, Label};
 use super::scrape_snapshot::ScrapeView;
-use foundation::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
 
 /// Both spellings of the fetchers' client id label; dashboards for Confluent's exporter use `clientid`.
 const ALL_FETCHERS: [(&str, Label<'static>); 2] = [("clientId", Text("Replica")), ("clientid", Text("Replica"))];

@@ -1,12 +1,13 @@
 //! Per-API request metrics, named after Kafka's `RequestMetrics`.
 
+use context::api::CONSUMER_FETCH_STATS;
+use foundation::instruments::{ApiStats, Histogram};
+use server::dispatch::ROUTES;
+
 use super::exposition::Exposition;
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
 use super::scrape_snapshot::ScrapeView;
-use context::api::CONSUMER_FETCH_STATS;
-use server::dispatch::ROUTES;
-use foundation::instruments::{ApiStats, Histogram};
 
 type HistogramAccessor = fn(&ApiStats) -> &Histogram;
 

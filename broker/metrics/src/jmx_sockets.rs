@@ -5,12 +5,13 @@
 
 use std::sync::Arc;
 
+use config::Listener;
+use foundation::instruments::{AuthnCounts, Counter as Total, CounterDeltas, ListenerTraffic};
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge};
 use super::scrape_snapshot::ScrapeView;
-use config::Listener;
-use foundation::instruments::{AuthnCounts, Counter as Total, CounterDeltas, ListenerTraffic};
 
 /// For each of the two exported naming conventions: the metric name prefix, the name of the metric that counts
 /// connections by client software, and that metric's labels.

@@ -6,14 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use foundation::instruments::EwmaRate;
+use foundation::mutex::lock;
+use partition::{ALL_TRAFFIC, TrafficMetric};
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::kafka_exporter::labels;
 use super::scrape_snapshot::{PartitionView, ScrapeView};
-use foundation::instruments::EwmaRate;
-use foundation::mutex::lock;
-use partition::{ALL_TRAFFIC, TrafficMetric};
 
 const TRAFFIC_FAMILIES: &[(&str, TrafficMetric, &str)] = &[
     ("messagesin", TrafficMetric::MessagesIn, "Records appended."),

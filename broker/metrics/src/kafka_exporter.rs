@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use foundation::clock::wall_ms;
+use foundation::instruments::client_mean_latencies_ms;
 use protocol::records::Batch;
 use state::cluster::Topic;
 
@@ -11,8 +13,6 @@ use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::Gauge;
 use super::group_snapshot::GroupView;
 use super::scrape_snapshot::{PartitionView, ScrapeView};
-use foundation::clock::wall_ms;
-use foundation::instruments::client_mean_latencies_ms;
 
 /// Maximum number of log reads per scrape to compute time-based consumer lag.
 const TIME_LAG_READS_MAX: usize = 1000;

@@ -35,16 +35,15 @@ mod window_rotation;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::{Semaphore, mpsc};
-
 use context::health::Health;
-use exposition::Exposition;
-use group_snapshot::GroupViews;
-use scrape_snapshot::ScrapeView;
-use transactions::TransactionView;
-
 pub use elections::count_elections;
+use exposition::Exposition;
+use futures_util::future::BoxFuture;
+use group_snapshot::GroupViews;
 pub use process::resident_bytes;
+use scrape_snapshot::ScrapeView;
+use tokio::sync::{Semaphore, mpsc};
+use transactions::TransactionView;
 pub use window_rotation::rotate_windows;
 
 /// Selects the Prometheus text format explicitly, because OpenMetrics forbids some of the metric names that Kafka
@@ -65,26 +64,28 @@ pub enum MetricSet {
 }
 
 /// Starts a scrape and returns its text in chunks. Dropping the receiver ends the scrape.
-pub async fn scrape(health: &Arc<Health>, set: MetricSet) -> mpsc::Receiver<Bytes> {
-    let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
-    let permit = SCRAPE_PERMITS.acquire().await.expect("the semaphore is never closed");
-    let (groups, transactions) = match health.broker() {
-        Some(broker) => {
-            let queues = broker.share_partitions().refresh_monitor();
-            let (groups, transactions, ()) =
-                tokio::join!(group_snapshot::collect(&broker), transactions::collect(&broker), queues);
-            (groups, transactions)
-        }
-        None => (GroupViews::default(), None),
-    };
-    let health = Arc::clone(health);
-    tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        let mut out = Exposition::new(|chunk| sender.blocking_send(chunk).is_ok());
-        write(&health, set, &groups, transactions.as_ref(), &mut out);
-        out.finish();
-    });
-    receiver
+pub fn scrape(health: &Arc<Health>, set: MetricSet) -> BoxFuture<'_, mpsc::Receiver<Bytes>> {
+    Box::pin(async move {
+        let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
+        let permit = SCRAPE_PERMITS.acquire().await.expect("the semaphore is never closed");
+        let (groups, transactions) = match health.broker() {
+            Some(broker) => {
+                let queues = broker.share_partitions().refresh_monitor();
+                let (groups, transactions, ()) =
+                    tokio::join!(group_snapshot::collect(&broker), transactions::collect(&broker), queues);
+                (groups, transactions)
+            }
+            None => (GroupViews::default(), None),
+        };
+        let health = Arc::clone(health);
+        tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            let mut out = Exposition::new(|chunk| sender.blocking_send(chunk).is_ok());
+            write(&health, set, &groups, transactions.as_ref(), &mut out);
+            out.finish();
+        });
+        receiver
+    })
 }
 
 fn write(

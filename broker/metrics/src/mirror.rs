@@ -1,10 +1,11 @@
 //! Metrics of the mirrors. A partition is reported by its leader.
 
+use mirror::LeaderStatus;
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::Gauge;
 use super::scrape_snapshot::ScrapeView;
-use mirror::LeaderStatus;
 
 type Measure = fn(&[LeaderStatus]) -> f64;
 

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use foundation::clock::wall_ms;
+use foundation::logging::SUPPRESSED_LINES;
+use partition::{CLEANER_STATS, FLUSH_STATS, SCRUB_STATS};
+use server::CONNECTION_STATS;
+use server::dispatch::ROUTES;
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Histogram};
 use super::scrape_snapshot::ScrapeView;
 use super::{exposition::MetricType, group_snapshot};
-use foundation::clock::wall_ms;
-use server::dispatch::ROUTES;
-use foundation::logging::SUPPRESSED_LINES;
-use partition::{CLEANER_STATS, FLUSH_STATS, SCRUB_STATS};
-use server::CONNECTION_STATS;
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family("ottla_build_info", Gauge, "Ottla version.");

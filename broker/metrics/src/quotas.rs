@@ -1,11 +1,12 @@
 //! Client quota usage, named after Kafka's MBeans.
 
+use access::quota::{QUOTA_TYPES, QuotaType, Usage};
+use ordered::OrderBy;
+
 use super::exposition::Exposition;
 use super::exposition::Label::{self, Text};
 use super::exposition::MetricType::Gauge;
 use super::scrape_snapshot::ScrapeView;
-use access::quota::{QUOTA_TYPES, QuotaType, Usage};
-use ordered::OrderBy;
 
 /// A metric's name suffix, help text and value accessor.
 type Family = (&'static str, &'static str, fn(&Usage) -> Option<f64>);

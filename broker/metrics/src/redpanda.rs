@@ -1,13 +1,14 @@
 //! Metrics under the names of Redpanda's public metrics, where the semantics match.
 
+use partition::{ALL_TRAFFIC, TrafficMetric};
+use server::dispatch::ROUTES;
+
 use super::exposition::Exposition;
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Histogram};
 use super::kafka_exporter::{GroupPosition, positions};
 use super::scrape_snapshot::{PartitionView, ScrapeView};
 use super::{process, window_rotation};
-use server::dispatch::ROUTES;
-use partition::{ALL_TRAFFIC, TrafficMetric};
 
 const NAMESPACE: (&str, super::exposition::Label<'static>) = ("redpanda_namespace", Text("kafka"));
 

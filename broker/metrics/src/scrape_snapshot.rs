@@ -1,14 +1,14 @@
 //! A snapshot of broker state, taken once per scrape so that its metric families are consistent.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use context::Broker;
+use ordered::CollectOrdered;
+use partition::{Partition, TRAFFIC_METRIC_COUNT, TrafficMetric};
 use state::cluster::{Image, NO_LEADER, PartitionState, Topic};
 
 use super::group_snapshot::GroupViews;
-use context::Broker;
-use partition::{Partition, TRAFFIC_METRIC_COUNT, TrafficMetric};
 
 /// One partition that this broker leads.
 pub(super) struct PartitionView {

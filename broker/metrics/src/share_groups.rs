@@ -1,10 +1,11 @@
 //! Metrics of share partitions and share sessions. They appear once the broker has to do with a share group.
 
+use share::{DeadLetterCounts, ShareTotals};
+
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::scrape_snapshot::ScrapeView;
-use share::{DeadLetterCounts, ShareTotals};
 
 /// The names of the acknowledgement types, in the order of their wire values.
 const ACKNOWLEDGE_TYPES: [&str; 5] = ["Gap", "Accept", "Release", "Reject", "Renew"];

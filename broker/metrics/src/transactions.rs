@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use context::Broker;
+use coordinator_runtime::{LoadTimes, TRANSACTION_LOAD_TIMES};
 use coordinators::transaction::{TransactionCounts, TransactionRequest, TransactionResponse, TransactionTotals};
+use foundation::instruments;
 use tokio::time::timeout;
 
 use super::exposition::Exposition;
 use super::exposition::MetricType::{Counter, Gauge};
-use context::Broker;
-use coordinator_runtime::{LoadTimes, TRANSACTION_LOAD_TIMES};
-use foundation::instruments;
 
 /// Timeout for collecting from all coordinators together.
 const COLLECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use context::api::CONSUMER_FETCH_STATS;
+use foundation::instruments::{Gauge, rotate_client_windows};
+use futures_util::future::BoxFuture;
+use partition::FLUSH_STATS;
+use server::dispatch::ROUTES;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::elections::ELECTIONS;
-use context::api::CONSUMER_FETCH_STATS;
-use server::dispatch::ROUTES;
-use foundation::instruments::{Gauge, rotate_client_windows};
-use partition::FLUSH_STATS;
 
 /// How often the sliding time windows of metrics advance. A window covers the last one to two intervals.
 const ROTATION_INTERVAL: Duration = Duration::from_secs(15);
@@ -40,32 +41,34 @@ impl BusySnapshot {
 }
 
 /// Advances the metrics' sliding time windows every `ROTATION_INTERVAL`, until `stop` changes.
-pub async fn rotate_windows(mut stop: watch::Receiver<bool>) {
-    IDLE_PPM.iter().for_each(|idle| idle.set(1_000_000));
-    let workers = Handle::current().metrics().num_workers();
-    let mut ticks = interval(ROTATION_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // The workers' busy time at each rotation of the last minute, oldest first.
-    let mut snapshots = [BusySnapshot::now(); ROTATIONS_PER_MINUTE];
-    // The first tick completes immediately.
-    ticks.tick().await;
-    loop {
-        tokio::select! {
-            _ = ticks.tick() => {}
-            _ = stop.changed() => return,
+pub fn rotate_windows(mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        IDLE_PPM.iter().for_each(|idle| idle.set(1_000_000));
+        let workers = Handle::current().metrics().num_workers();
+        let mut ticks = interval(ROTATION_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The workers' busy time at each rotation of the last minute, oldest first.
+        let mut snapshots = [BusySnapshot::now(); ROTATIONS_PER_MINUTE];
+        // The first tick completes immediately.
+        ticks.tick().await;
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {}
+                _ = stop.changed() => return,
+            }
+            ROUTES.iter().for_each(|route| route.stats.rotate_window());
+            CONSUMER_FETCH_STATS.rotate_window();
+            FLUSH_STATS.latency.rotate_window();
+            ELECTIONS.rotate_window();
+            rotate_client_windows();
+            let now = BusySnapshot::now();
+            for (idle, since) in IDLE_PPM.iter().zip([snapshots[ROTATIONS_PER_MINUTE - 1], snapshots[0]]) {
+                idle.set(since.idle_ppm(&now, workers));
+            }
+            snapshots.rotate_left(1);
+            snapshots[ROTATIONS_PER_MINUTE - 1] = now;
         }
-        ROUTES.iter().for_each(|route| route.stats.rotate_window());
-        CONSUMER_FETCH_STATS.rotate_window();
-        FLUSH_STATS.latency.rotate_window();
-        ELECTIONS.rotate_window();
-        rotate_client_windows();
-        let now = BusySnapshot::now();
-        for (idle, since) in IDLE_PPM.iter().zip([snapshots[ROTATIONS_PER_MINUTE - 1], snapshots[0]]) {
-            idle.set(since.idle_ppm(&now, workers));
-        }
-        snapshots.rotate_left(1);
-        snapshots[ROTATIONS_PER_MINUTE - 1] = now;
-    }
+    })
 }
 
 /// Returns the workers' idle ratio, from 0 to 1, over the last interval and the last minute.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use client::join_address;
 use client::mirror::{Action, MirrorStatus, Verb};
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use state::cluster::{
     ApiError, Command, MetadataVersion, Mirror, MirrorChange, MirrorSpec, PRODUCER_ID_FLOORS, check_topic_name,
@@ -28,17 +29,19 @@ pub(super) fn refusal(message: impl Into<String>) -> ApiError {
 
 impl Mirrors {
     /// Runs an authorized action. Only a description returns mirrors.
-    pub async fn act(&self, action: Action) -> Result<Vec<MirrorStatus>, ApiError> {
-        let (image, is_description) = (self.cluster.image(), action.verb == Verb::Describe);
-        let is_trivial = is_description && image.mirrors().next().is_none();
-        let Some(broker_id) = coordinator(&image).filter(|id| *id != self.cluster.node_id() && !is_trivial) else {
-            return self.act_here(action).await;
-        };
-        let limit = if is_description { DESCRIBE_TIMEOUT } else { action.timeout() };
-        match self.ask(broker_id, Step::Act(action.clone()), limit).await {
-            Err(_) if is_description => self.act_here(action).await,
-            result => result.map(|result| result.mirrors),
-        }
+    pub fn act(&self, action: Action) -> BoxFuture<'_, Result<Vec<MirrorStatus>, ApiError>> {
+        Box::pin(async move {
+            let (image, is_description) = (self.cluster.image(), action.verb == Verb::Describe);
+            let is_trivial = is_description && image.mirrors().next().is_none();
+            let Some(broker_id) = coordinator(&image).filter(|id| *id != self.cluster.node_id() && !is_trivial) else {
+                return self.act_here(action).await;
+            };
+            let limit = if is_description { DESCRIBE_TIMEOUT } else { action.timeout() };
+            match self.ask(broker_id, Step::Act(action.clone()), limit).await {
+                Err(_) if is_description => self.act_here(action).await,
+                result => result.map(|result| result.mirrors),
+            }
+        })
     }
 
     pub(super) async fn act_here(&self, action: Action) -> Result<Vec<MirrorStatus>, ApiError> {

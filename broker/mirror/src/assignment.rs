@@ -1,9 +1,10 @@
 //! Gives each partition that this broker leads to the fetcher for its leader at the source.
 
-use ordered::OrderBy;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::mutex::lock;
+use ordered::OrderBy;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -12,7 +13,6 @@ use super::copy::PartitionCopy;
 use super::fetcher::Fetcher;
 use super::source::{Obstacle, Source, SourceLeader, SourceView};
 use super::{LedPartition, Mirrors, Runtime, spawn};
-use foundation::mutex::lock;
 
 const METADATA_MAX_AGE: Duration = Duration::from_secs(5);
 const METADATA_MIN_AGE: Duration = Duration::from_millis(200);

@@ -3,12 +3,12 @@
 //! They are in a file on each node, so no password reaches the metadata or a backup. The file names the cluster that it is for.
 //! Otherwise whoever may create a mirror could have the broker send that password to any address.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use config_files::providers::Providers;
+use ordered::{CollectOrdered, OrderBy};
 use security::ClientSecurity;
 
 const FILE_MAX_BYTES: u64 = 1 << 20;

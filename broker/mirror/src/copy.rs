@@ -7,6 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use foundation::error::{AppendRejection, append_failure};
+use foundation::mutex::lock;
+use partition::{DurabilityResult, abort_markers};
 use protocol::records::{Batch, BatchBuilder, BatchError, batches};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -16,9 +19,6 @@ use super::continuity::{Evidence, compare, has_gaps};
 use super::findings::{KEPT, stop_reason};
 use super::source::{Obstacle, SourceLeader};
 use super::{LedPartition, Mirrors};
-use foundation::error::{AppendRejection, append_failure};
-use foundation::mutex::lock;
-use partition::{DurabilityResult, abort_markers};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);

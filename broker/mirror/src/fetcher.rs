@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use client::Connection;
+use foundation::disk_pool::{self, WriterClass};
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse};
 use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
@@ -15,7 +16,6 @@ use super::copy::{Fetched, PartitionCopy, passing};
 use super::fetch_session::{FetchSession, Wanted};
 use super::source::{CONSUMER_ID, EARLIEST, LATEST, Obstacle, Source, describe_code};
 use super::{Mirrors, Runtime};
-use foundation::disk_pool::{self, WriterClass};
 
 /// The first version that identifies topics by ID, so that a recreated topic is never read.
 const ID_VERSION: i16 = 13;

@@ -1,16 +1,16 @@
 //! Stores the source's offsets for the groups that this broker coordinates.
 
+use coordinator_runtime::expect_response;
 use coordinators::group::{CommitPartition, CommitTopic, GroupRequest, GroupResponse, ShareGroupOperation, Topics};
 use coordinators::share::ShareOperation;
 use futures_util::future::join_all;
 use protocol::ErrorCode;
 use protocol::records::MIRRORED_EPOCHS;
 use serde::{Deserialize, Serialize};
+use share::{mark_known, read_progress};
 use state::cluster::PartitionId;
 
 use super::Mirrors;
-use coordinator_runtime::expect_response;
-use share::{mark_known, read_progress};
 
 /// The leader epoch of a copied offset. No record has it, and a consumer that validates its position with it finds that valid.
 const OFFSET_EPOCH: i32 = MIRRORED_EPOCHS.start - 1;

@@ -1,12 +1,13 @@
 //! Reads the offsets of the source's groups, and hands them to their coordinators here.
 
-use ordered::OrderBy;
 use std::collections::HashMap;
 use std::time::Duration;
 
 use client::mirror::Problem;
 use client::{ClientError, Connection, fetch_committed_from};
 use futures_util::future::join_all;
+use ordered::OrderBy;
+use partition::PartitionKey;
 use protocol::messages::ListGroupsRequest;
 use protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
@@ -21,7 +22,6 @@ use super::source::{Source, SourceView, describe_code, within_timeout};
 use super::status::LeaderStatuses;
 use super::steps::Step;
 use super::topics::compile;
-use partition::PartitionKey;
 
 /// How many groups are read and committed at a time.
 const CHUNK_SIZE: usize = 32;

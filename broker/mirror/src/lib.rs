@@ -27,19 +27,18 @@ mod upkeep;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 
-use state::cluster::{Image, MirroredTopic};
-use tokio::sync::{Notify, watch};
-use tokio::task::JoinSet;
-
 use cluster::Cluster;
 use coordinator_runtime::GroupCoordinators;
 use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use partition::{Partition, PartitionKey};
-use share::SharePartitions;
 use progress::Progress;
-use sync::SyncReport;
-
+use share::SharePartitions;
+use state::cluster::{Image, MirroredTopic};
 pub use status::LeaderStatus;
+use sync::SyncReport;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
 
 /// This broker's part in the cluster's mirrors.
 pub struct Mirrors {
@@ -72,37 +71,35 @@ struct LedPartition {
 }
 
 impl Mirrors {
-    pub fn new(
-        cluster: &Arc<Cluster>,
-        groups: &Arc<GroupCoordinators>,
-        shares: &Arc<SharePartitions>,
-    ) -> Arc<Mirrors> {
+    pub fn new(cluster: &Arc<Cluster>, groups: &Arc<GroupCoordinators>, shares: &Arc<SharePartitions>) -> Arc<Mirrors> {
         let (cluster, groups, shares) = (Arc::clone(cluster), Arc::clone(groups), Arc::clone(shares));
         Arc::new(Mirrors { cluster, groups, shares, runtimes: Mutex::default() })
     }
 
     /// Runs the tasks of each mirror while it exists, until `stop` changes. Without a mirror, this only waits for one.
-    pub async fn supervise(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let (mut images, mut running) = (self.cluster.applied_images(), Vec::<(String, JoinSet<()>)>::new());
-        loop {
-            let image = Arc::clone(&images.borrow_and_update());
-            running.retain(|(name, _)| image.mirror(name).is_ok());
-            lock(&self.runtimes).retain(|runtime| image.mirror(&runtime.name).is_ok());
-            for (name, _) in image.mirrors() {
-                if running.iter().all(|(other, _)| other != name) {
-                    let (runtime, mut tasks) = (self.runtime(name), JoinSet::new());
-                    spawn(&mut tasks, assignment::run(Arc::clone(&self), Arc::clone(&runtime)));
-                    spawn(&mut tasks, upkeep::run(Arc::clone(&self), Arc::clone(&runtime)));
-                    spawn(&mut tasks, sync::run(Arc::clone(&self), runtime));
-                    running.push((name.to_owned(), tasks));
+    pub fn supervise(self: Arc<Self>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let (mut images, mut running) = (self.cluster.applied_images(), Vec::<(String, JoinSet<()>)>::new());
+            loop {
+                let image = Arc::clone(&images.borrow_and_update());
+                running.retain(|(name, _)| image.mirror(name).is_ok());
+                lock(&self.runtimes).retain(|runtime| image.mirror(&runtime.name).is_ok());
+                for (name, _) in image.mirrors() {
+                    if running.iter().all(|(other, _)| other != name) {
+                        let (runtime, mut tasks) = (self.runtime(name), JoinSet::new());
+                        spawn(&mut tasks, assignment::run(Arc::clone(&self), Arc::clone(&runtime)));
+                        spawn(&mut tasks, upkeep::run(Arc::clone(&self), Arc::clone(&runtime)));
+                        spawn(&mut tasks, sync::run(Arc::clone(&self), runtime));
+                        running.push((name.to_owned(), tasks));
+                    }
+                }
+                drop(image);
+                tokio::select! {
+                    _ = images.changed() => {}
+                    _ = stop.changed() => return,
                 }
             }
-            drop(image);
-            tokio::select! {
-                _ = images.changed() => {}
-                _ = stop.changed() => return,
-            }
-        }
+        })
     }
 
     fn runtime(&self, name: &str) -> Arc<Runtime> {

@@ -1,12 +1,12 @@
 //! What a partition's leader knows about its source.
 
+use foundation::clock::wall_ms;
+use partition::Partition;
 use state::cluster::SourceFindings;
 use tracing::{info, warn};
 
 use super::findings::stop_reason;
 use super::source::Obstacle;
-use foundation::clock::wall_ms;
-use partition::Partition;
 
 /// Longer than a healthy source takes to answer a fetch.
 const SILENCE_MS: i64 = 2_000;
@@ -144,8 +144,9 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use partition::fixture::Fixture;
+
+    use super::*;
 
     #[test]
     fn copy_follows_the_sources_start_again_once_it_has_none_of_the_vanished_records() {

@@ -1,10 +1,12 @@
 //! Decides that copying ends. One command records that, so a crash before it changes nothing, and after it the leaders finish.
 
-use ordered::CollectOrdered;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::mirror::Problem;
+use foundation::mutex::lock;
+use ordered::CollectOrdered;
+use partition::PartitionKey;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{ApiError, Image, MirrorChange, SCHEMAS_TOPIC, Topic};
 use tokio::time::sleep;
@@ -16,8 +18,6 @@ use super::status::LeaderStatus;
 use super::sync::source_ends;
 use super::topics::compile;
 use super::{Mirrors, Runtime};
-use foundation::mutex::lock;
-use partition::PartitionKey;
 
 const IDLE_TIME_MAX: Duration = Duration::from_secs(600);
 /// How many reasons a refusal names.

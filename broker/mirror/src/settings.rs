@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use config::{ESSENTIAL_MIRRORED_KEYS, mirrored_keys, validate_topic_configs};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
 use protocol::messages::metadata::MetadataResponseTopic;
 use state::cluster::Image;
 
 use super::Mirrors;
 use super::source::{Source, SourceView, describe_code};
-use config::{ESSENTIAL_MIRRORED_KEYS, mirrored_keys, validate_topic_configs};
 
 const TOPIC_RESOURCE_TYPE: i8 = 2;
 /// DescribeConfigs gives these sources for a value that is set on the topic, and for one that nobody has set.

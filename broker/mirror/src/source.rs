@@ -1,11 +1,14 @@
 //! Connections to a mirror's source, and what it says about its topics. Nothing here writes to it.
 
-use ordered::OrderBy;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{ClientError, Connection, join_address};
+use cluster::Cluster;
+use foundation::memory::blocking;
+use foundation::mutex::lock;
+use ordered::OrderBy;
 use protocol::api::Request;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic};
@@ -15,9 +18,6 @@ use state::cluster::Mirror;
 use tokio::time::{Instant, timeout};
 
 use super::client_settings;
-use cluster::Cluster;
-use foundation::memory::blocking;
-use foundation::mutex::lock;
 
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
@@ -305,8 +305,9 @@ impl SourceView {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use config::{ConfigInput, ConfigSource};
+
+    use super::*;
 
     #[tokio::test]
     async fn shared_connection_is_replaced_so_that_its_name_is_resolved_again() {

@@ -1,11 +1,14 @@
 //! Describes mirrors, from the metadata and from what their partitions' leaders know.
 
-use ordered::OrderBy;
 use std::collections::HashMap;
 use std::time::Duration;
 
 use client::mirror::{MirrorStatus, PartitionStatus, Problem, State, TopicStatus};
+use foundation::memory::blocking;
+use foundation::mutex::lock;
 use futures_util::future::join_all;
+use ordered::OrderBy;
+use partition::{Partition, PartitionKey};
 use protocol::records::is_mirrored_epoch;
 use serde::{Deserialize, Serialize};
 use state::cluster::{Image, Mirror, MirroredTopic, PartitionId, Topic};
@@ -14,9 +17,6 @@ use super::findings::{kept_records, stop_reason};
 use super::progress::Progress;
 use super::steps::Step;
 use super::{LedPartition, Mirrors};
-use foundation::memory::blocking;
-use foundation::mutex::lock;
-use partition::{Partition, PartitionKey};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 

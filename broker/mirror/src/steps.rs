@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::mirror::{Action, MirrorStatus};
+use cluster::LatencyClass;
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use protocol::messages::mirror::MirrorRequest;
 use serde::{Deserialize, Serialize};
@@ -13,7 +15,6 @@ use state::cluster::ApiError;
 use super::Mirrors;
 use super::group_commits::{GroupOffsets, GroupOutcome};
 use super::status::LeaderStatus;
-use cluster::LatencyClass;
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Step {
@@ -35,12 +36,14 @@ pub(super) struct StepResult {
 
 impl Mirrors {
     /// Runs a step that another broker has sent.
-    pub async fn run_encoded_step(&self, body: &[u8]) -> Result<Bytes, ApiError> {
-        let result = match serde_json::from_slice(body).map_err(invalid)? {
-            Step::Act(action) => StepResult { mirrors: self.act_here(action).await?, ..StepResult::default() },
-            step => self.run_step(step).await,
-        };
-        Ok(serde_json::to_vec(&result).unwrap_or_default().into())
+    pub fn run_encoded_step<'a>(&'a self, body: &'a [u8]) -> BoxFuture<'a, Result<Bytes, ApiError>> {
+        Box::pin(async move {
+            let result = match serde_json::from_slice(body).map_err(invalid)? {
+                Step::Act(action) => StepResult { mirrors: self.act_here(action).await?, ..StepResult::default() },
+                step => self.run_step(step).await,
+            };
+            Ok(serde_json::to_vec(&result).unwrap_or_default().into())
+        })
     }
 
     /// Runs a step that asks no other broker.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::mirror::Problem;
+use foundation::mutex::lock;
+use partition::PartitionKey;
 use state::cluster::{Image, Topic};
 use tokio::time::timeout;
 use tracing::warn;
@@ -13,8 +15,6 @@ use super::groups::GroupReport;
 use super::source::{CONSUMER_ID, DEBUGGING_ID, LATEST, Source, SourceView};
 use super::topics::uncopied;
 use super::{Mirrors, Runtime, coordinator};
-use foundation::mutex::lock;
-use partition::PartitionKey;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// A pass has this many log lines at most. `ottla mirror describe` has all problems.

@@ -1,8 +1,10 @@
 //! Creates the source's topics here, and follows their partition counts and settings.
 
-use ordered::{CollectOrdered, OrderBy};
-
 use client::mirror::Problem;
+use cluster::default_schemas_cleanup_policy;
+use config::{check_protected_retention, mirrored_keys, validate_topic_configs};
+use foundation::clock::wall_ms;
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::messages::metadata::MetadataResponseTopic;
 use re2::Pattern;
@@ -16,9 +18,6 @@ use super::Mirrors;
 use super::settings::Settings;
 use super::source::{Source, SourceView};
 use super::status::LeaderStatuses;
-use cluster::default_schemas_cleanup_policy;
-use config::{check_protected_retention, mirrored_keys, validate_topic_configs};
-use foundation::clock::wall_ms;
 
 /// How many topics one request describes, and one command creates.
 const CHUNK_SIZE: usize = 100;

@@ -4,6 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backup::delete_tiered_records;
+use foundation::disk_pool::{self, WriterClass};
+use foundation::memory::blocking;
+use foundation::mutex::lock;
+use partition::abort_markers;
 use protocol::records::is_mirrored_epoch;
 use state::cluster::{Command, FinishedPartition, MirrorChange, MirrorEnd};
 use tokio::time::timeout;
@@ -11,11 +16,6 @@ use tracing::{debug, warn};
 
 use super::findings::kept_records;
 use super::{LedPartition, Mirrors, Runtime};
-use backup::delete_tiered_records;
-use foundation::disk_pool::{self, WriterClass};
-use foundation::memory::blocking;
-use foundation::mutex::lock;
-use partition::abort_markers;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(100);

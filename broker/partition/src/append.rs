@@ -4,6 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use foundation::clock::stamp_ms;
+use foundation::disk_pool::{self, InlineWritePermit, WriterClass};
+use foundation::error::AppendRejection;
 use protocol::ErrorCode;
 use protocol::records::{Batch, Codec};
 use state::cluster::SHARE_STATE_TOPIC;
@@ -14,9 +17,6 @@ use super::flushing::flusher::{FlushReason, ReservedRound};
 use super::flushing::lone_producer::Sender;
 use super::replica::leader_state::CommitWaiter;
 use super::{DurabilityResult, Partition, TrafficMetric};
-use foundation::clock::stamp_ms;
-use foundation::disk_pool::{self, InlineWritePermit, WriterClass};
-use foundation::error::AppendRejection;
 
 /// The appended offsets, and a receiver to await if the records must be durable.
 pub(super) type PendingAppend = (LogAppendInfo, Option<oneshot::Receiver<DurabilityResult>>);

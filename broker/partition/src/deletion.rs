@@ -7,14 +7,14 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
 use state::cluster::{Image, PartitionBackup, PartitionState};
 use state::replica::PartitionFollower;
 use storage::removal::permit;
 use storage::{Deletion, LogConfig, PartitionLog, ReadError, StorageError};
 use tracing::{info, warn};
 
-use foundation::clock::wall_ms;
-use foundation::mutex::lock;
 use crate::Partition;
 
 /// Why a log's oldest records are removed.

@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use dashmap::DashMap;
-use protocol::ErrorCode;
-
 use foundation::instruments::Counter;
 use foundation::memory::{ByteBudget, BytePermit};
 use foundation::mutex::lock;
+use protocol::ErrorCode;
+
 use crate::{FetchTarget, TopicKey};
 
 /// The session id of a sessionless request or response.

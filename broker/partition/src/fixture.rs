@@ -74,7 +74,7 @@ impl GatedDisk {
         self.wait_for_blocked_flushes(1);
     }
 
-    pub(crate) fn wait_for_blocked_flushes(&self, count: usize) {
+    pub fn wait_for_blocked_flushes(&self, count: usize) {
         let deadline = Instant::now() + DEADLINE;
         let mut state = self.0.state.lock().unwrap();
         while state.1 < count {
@@ -160,7 +160,7 @@ impl Fixture {
         Fixture::with_limits(reserve_bytes, SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() })
     }
 
-    pub(crate) fn with_limits(reserve_bytes: u64, limits: SharedLimits) -> Fixture {
+    pub fn with_limits(reserve_bytes: u64, limits: SharedLimits) -> Fixture {
         let (disk, path) = (GatedDisk::default(), tempfile::tempdir().unwrap());
         let log_dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
         let dir = LocalDir::start(0, Arc::new(log_dir), Some(reserve_bytes), 0).unwrap();
@@ -169,7 +169,7 @@ impl Fixture {
     }
 
     /// Opens another partition on the same disk.
-    pub(crate) fn open_partition(&self, index: i32) -> Arc<Partition> {
+    pub fn open_partition(&self, index: i32) -> Arc<Partition> {
         open(self.partition.dir(), index, Arc::clone(&self.partition.shared))
     }
 
@@ -208,7 +208,7 @@ pub fn record() -> Bytes {
 }
 
 /// A batch with one record from an idempotent producer.
-pub(crate) fn idempotent_record(sequence: i32) -> Bytes {
+pub fn idempotent_record(sequence: i32) -> Bytes {
     let mut builder = BatchBuilder::new(0).producer(5, 0, sequence);
     builder.append(foundation::clock::wall_ms(), Some(b"key"), Some(b"value"), &[]);
     builder.build().into()

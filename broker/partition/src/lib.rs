@@ -1,10 +1,9 @@
 //! The broker's partitions: each combines a log, a replication role and the requests waiting on it.
 
-pub mod remote;
-pub mod fetch_session;
-pub mod conversion;
 mod append;
+pub mod conversion;
 mod deletion;
+pub mod fetch_session;
 pub mod fixture;
 mod flushing;
 mod log_dirs;
@@ -12,6 +11,7 @@ mod maintenance;
 mod mirrored_log;
 mod read;
 mod registry;
+pub mod remote;
 mod repair;
 mod replica;
 #[cfg(test)]
@@ -26,31 +26,28 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use protocol::records::MIRRORED_EPOCHS;
-use protocol::{ErrorCode, Uuid};
-use storage::{PartitionLog, StorageError};
-use tokio::sync::oneshot;
-
-use foundation::clock::ExpiryClock;
-use config::{SchemaValidation, TopicConfig};
-use crate::remote::RemoteStorage;
-
 pub use append::{AppendJob, ResponseIndex, append_batches, try_append_inline};
+use config::{SchemaValidation, TopicConfig};
 pub use deletion::Trim;
 pub use flushing::checkpoints::run_checkpointer;
+use flushing::flusher::FlushReason;
 pub use flushing::flusher::{FLUSH_STATS, Flusher};
 pub use flushing::journal::run_journal;
 pub use flushing::lone_producer::Sender;
+use foundation::clock::ExpiryClock;
 pub use log_dirs::dir_moves::run_dir_moves;
 pub(crate) use log_dirs::disk_space::DiskSpace;
 pub use log_dirs::disk_stall::run_disk_watchdog;
 pub(crate) use log_dirs::local_dir::LocalDir;
+use log_dirs::log_location::LogLocations;
 pub use maintenance::cleaner::{CLEANER_STATS, Cleaner};
 pub use maintenance::housekeeping::run_housekeeping;
 pub use maintenance::on_demand::{CleanupTask, clean_up_now};
 pub use maintenance::retention_defaults::{KnownDefaults, RetentionDefaults};
 pub(crate) use maintenance::total_retention::TotalRetention;
 pub use mirrored_log::abort_markers;
+use protocol::records::MIRRORED_EPOCHS;
+use protocol::{ErrorCode, Uuid};
 pub use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
 };
@@ -59,22 +56,23 @@ pub use repair::only_replicas::run_open_retries;
 pub use repair::repair_state::RepairStage;
 pub use repair::scrubber::{SCRUB_STATS, run_scrubber};
 pub use repair::status::RepairStatus;
+use replica::change_feed::ChangeFeeds;
 pub use replica::change_feed::{ChangeFeed, PartitionKey};
 pub use replica::follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
 pub use replica::leadership_transfer::LeadershipTransfer;
 pub use replica::log_start::{AwaitedFollower, save_log_starts_with};
 pub use replica::replication_queues::{IsrProposal, ReplicationQueues};
+use replica::role::Role;
+use storage::{PartitionLog, StorageError};
 pub use tiering::backup_state::{CompactionPause, TierCheck};
 pub(crate) use tiering::tiered_read::TieredRead;
+use tokio::sync::oneshot;
 pub use traffic::{ALL_TRAFFIC, TRAFFIC_METRIC_COUNT, Traffic, TrafficMetric};
 pub use transactions::{append_markers, begin_verifications};
 pub use verified_read::VerifiedRead;
 pub use waiters::{DurabilityResult, DurabilityWaiters, FetchWaiter, FetchWaiters};
 
-use flushing::flusher::FlushReason;
-use log_dirs::log_location::LogLocations;
-use replica::change_feed::ChangeFeeds;
-use replica::role::Role;
+use crate::remote::RemoteStorage;
 
 /// State shared by all partitions of this broker.
 pub struct SharedState {

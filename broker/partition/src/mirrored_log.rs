@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use foundation::clock::stamp_ms;
+use foundation::error::AppendRejection;
 use protocol::records::{EndTxnMarker, MarkerPosition, control_batch, is_mirrored_epoch};
 use storage::{ProducerState, StorageError};
 use tokio::sync::oneshot;
 
 use super::append::{AckCondition, append};
 use super::{DurabilityResult, Partition, Trim};
-use foundation::clock::stamp_ms;
-use foundation::error::AppendRejection;
 
 impl Partition {
     /// Whether the partition is a read-only copy of another cluster's.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::task::Poll;
 
+use foundation::clock::wall_ms;
+use foundation::memory::{ByteBudget, BytePermit, Memory};
 use protocol::records::Codec;
 use protocol::wire::{Records, SHARED_MIN_BYTES};
 use protocol::{ErrorCode, Uuid};
@@ -11,8 +13,6 @@ use tokio::sync::Semaphore;
 
 use super::Partition;
 use super::TieredRead;
-use foundation::clock::wall_ms;
-use foundation::memory::{ByteBudget, BytePermit, Memory};
 
 /// Limits concurrent timestamp lookups. Each may decompress a batch, which takes a few megabytes.
 static TIMESTAMP_LOOKUPS: Semaphore = Semaphore::const_new(3);
@@ -305,11 +305,7 @@ fn find_diverging_epoch(target: &FetchTarget, partition: &Partition) -> Result<O
 
 impl Partition {
     /// Reads from `offset` towards the log end, at most `max_bytes` but at least one batch. Used to load coordinators.
-    pub async fn read_uncommitted(
-        self: &Arc<Self>,
-        offset: i64,
-        max_bytes: usize,
-    ) -> Result<Records, ReadError> {
+    pub async fn read_uncommitted(self: &Arc<Self>, offset: i64, max_bytes: usize) -> Result<Records, ReadError> {
         let partition = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
             partition.read_log(|log| log.read(offset, max_bytes, log.log_end_offset(), true))

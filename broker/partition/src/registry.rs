@@ -11,7 +11,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::ScopedJoinHandle;
 
 use arc_swap::{ArcSwap, Guard};
+use config::{BrokerConfig, TopicConfig};
 use dashmap::DashMap;
+use foundation::clock::{Clock, ExpiryClock};
+use foundation::mutex::lock;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{Image, PartitionState, Topic};
 use storage::dir_set::DirSet;
@@ -21,9 +24,6 @@ use tracing::{debug, error, warn};
 use super::log_dirs::dir_moves::MoveState;
 use super::repair::repair_state::{RepairStage, Repairs};
 use super::{LocalDir, Partition, PartitionKey, ReplicationQueues, SharedState};
-use foundation::clock::{Clock, ExpiryClock};
-use config::{BrokerConfig, TopicConfig};
-use foundation::mutex::lock;
 use crate::remote::RemoteStorage;
 
 /// Threads that open logs at startup. Each holds a file block in memory and waits for the disk, so a few suffice.
@@ -66,12 +66,7 @@ impl Partitions {
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned.
-    pub fn new(
-        node_id: i32,
-        dir_set: DirSet,
-        image: Arc<Image>,
-        config: Arc<BrokerConfig>,
-    ) -> io::Result<Partitions> {
+    pub fn new(node_id: i32, dir_set: DirSet, image: Arc<Image>, config: Arc<BrokerConfig>) -> io::Result<Partitions> {
         let start = |(position, log_dir): (usize, &Arc<LogDir>)| {
             LocalDir::start(position, Arc::clone(log_dir), config.disk.reserve_bytes, config.disk.journal_bytes)
         };

@@ -1,16 +1,15 @@
 //! Tests the results and timing of appends on a slow, full or failing disk.
 
-use super::fixture::{DEADLINE, Fixture, FlushMode, idempotent_record, record};
-use super::*;
-
 use std::time::{Duration, Instant};
 
+use foundation::error::AppendRejection;
 use protocol::records::{BatchBuilder, Codec};
 use storage::{AppendError, LogAppendInfo, SharedLimits, TransactionCheck};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
-use foundation::error::AppendRejection;
+use super::fixture::{DEADLINE, Fixture, FlushMode, idempotent_record, record};
+use super::*;
 
 const PIPELINING: Sender = Sender { id: 1, is_pipelining: true };
 

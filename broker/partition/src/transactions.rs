@@ -2,36 +2,42 @@
 
 use std::sync::Arc;
 
+use foundation::clock::stamp_ms;
+use foundation::disk_pool::{self, WriterClass};
+use futures_util::future::BoxFuture;
 use storage::{AppendError, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot;
 
 use super::append::{AckCondition, LeaderAppend};
 use super::{DurabilityResult, Partition};
-use foundation::clock::stamp_ms;
-use foundation::disk_pool::{self, WriterClass};
 
 /// The result of appending a transaction marker. The receiver resolves when the marker is durable.
 pub(crate) type MarkerAppendResult = Result<oneshot::Receiver<DurabilityResult>, AppendError>;
 
 /// Writes a marker to each of these partitions.
-pub async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnMarker) -> Vec<MarkerAppendResult> {
-    let count = partitions.len();
-    let written = disk_pool::run(WriterClass::Coordinators, move || {
-        let write_marker = |partition: &Arc<Partition>| match partition.check_acks_all() {
-            Ok(()) => write_marker(partition, marker, partition.leader_epoch()),
-            Err(code) => {
-                // Too few replicas are in sync, so return the error without appending. The transaction coordinator
-                // retries.
-                let (sender, receiver) = oneshot::channel();
-                let _ = sender.send(Err(code));
-                Ok(receiver)
-            }
-        };
-        partitions.iter().map(write_marker).collect()
+pub fn append_markers(
+    partitions: Vec<Arc<Partition>>,
+    marker: TxnMarker,
+) -> BoxFuture<'static, Vec<MarkerAppendResult>> {
+    Box::pin(async move {
+        let count = partitions.len();
+        let written = disk_pool::run(WriterClass::Coordinators, move || {
+            let write_marker = |partition: &Arc<Partition>| match partition.check_acks_all() {
+                Ok(()) => write_marker(partition, marker, partition.leader_epoch()),
+                Err(code) => {
+                    // Too few replicas are in sync, so return the error without appending. The transaction coordinator
+                    // retries.
+                    let (sender, receiver) = oneshot::channel();
+                    let _ = sender.send(Err(code));
+                    Ok(receiver)
+                }
+            };
+            partitions.iter().map(write_marker).collect()
+        })
+        .await;
+        // Report `Closed` if the blocking task was cancelled, which happens only when the runtime shuts down.
+        written.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
     })
-    .await;
-    // Report `Closed` if the blocking task was cancelled, which happens only when the runtime shuts down.
-    written.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
 }
 
 /// Determines for each partition whether the transaction coordinator must first confirm that the partition is part of
@@ -66,11 +72,13 @@ impl Partition {
     ///
     /// # Errors
     /// The log's error; nothing was written.
-    pub async fn append_marker(self: &Arc<Self>, marker: TxnMarker, leader_epoch: i32) -> MarkerAppendResult {
-        let partition = Arc::clone(self);
-        let written =
-            disk_pool::run(WriterClass::Coordinators, move || write_marker(&partition, marker, leader_epoch)).await;
-        written.unwrap_or(Err(AppendError::Closed))
+    pub fn append_marker(self: &Arc<Self>, marker: TxnMarker, leader_epoch: i32) -> BoxFuture<'_, MarkerAppendResult> {
+        Box::pin(async move {
+            let partition = Arc::clone(self);
+            let written =
+                disk_pool::run(WriterClass::Coordinators, move || write_marker(&partition, marker, leader_epoch)).await;
+            written.unwrap_or(Err(AppendError::Closed))
+        })
     }
 
     /// Like `begin_verifications`, for one transactional batch that a coordinator writes to this partition.

@@ -6,12 +6,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use foundation::memory::Memory;
 use protocol::ErrorCode;
 use storage::{AbortedTransaction, PartitionLog, ReadBatches, ReadError, ScannedBatch, scan_batches};
 
 use super::TieredRead;
 use super::{LogSlice, Partition};
-use foundation::memory::Memory;
 
 /// The largest read that is verified on an async worker thread.
 const INLINE_MAX_BYTES: usize = 1 << 20;

@@ -5,11 +5,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
-use tokio::sync::{Notify, oneshot};
-
-use protocol::ErrorCode;
-
 use foundation::mutex::lock;
+use protocol::ErrorCode;
+use tokio::sync::{Notify, oneshot};
 
 /// A fetch that waits for bytes in any of its partitions.
 pub struct FetchWaiter {

@@ -14,14 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use protocol::messages::FetchRequest;
-use protocol::messages::fetch::*;
-use protocol::wire::Records;
-use protocol::{ErrorCode, Uuid};
-use state::acl::{Operation, Resource};
-use state::cluster::BrokerIncarnation;
-use tokio::time::{Instant, timeout_at};
-
+use access::quota::FetchQuotaDecision;
 use context::{Context, HandlerOutcome, PagedFetch, SHORT_WAIT};
 use partition::conversion::{LegacyFetch, legacy_fetch_format};
 use partition::fetch_session::{FetchPlan, PartitionSummary, SessionRequest};
@@ -29,7 +22,12 @@ use partition::{
     FetchTarget, FetchWaiter, Partition, PartitionRead, ReadLimits, TopicKey, Traffic, TrafficMetric,
     charge_until_sent, read_all_partitions, try_read_cached,
 };
-use access::quota::FetchQuotaDecision;
+use protocol::messages::FetchRequest;
+use protocol::messages::fetch::*;
+use protocol::wire::Records;
+use protocol::{ErrorCode, Uuid};
+use state::acl::{Operation, Resource};
+use tokio::time::{Instant, timeout_at};
 
 /// The first version that identifies topics by id.
 const FIRST_ID_VERSION: i16 = 13;
@@ -48,7 +46,6 @@ const IMMEDIATE_MAX_BYTES: usize = 128 * 1024;
 
 /// A partition's records in a response are not counted against any memory budget if they hold at most this many bytes.
 const UNCHARGED_BYTES: usize = 8 * 1024;
-
 
 /// The size limit of the records in a paged fetch, which are copied when the pages are merged.
 const PAGED_MAX_BYTES: i32 = 1 << 20;

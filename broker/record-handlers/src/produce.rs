@@ -15,28 +15,27 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use context::{Context, HandlerOutcome, HandlerStart};
+use coordinator_runtime::{TxnProducer, TxnSupport};
+use current_leader::add_current_leaders;
+use foundation::disk_pool::WriterClass;
+use foundation::error::{AppendFailure, AppendRejection, append_failure};
+use partition::conversion::may_produce_message_sets;
+use partition::{
+    AppendJob, DurabilityResult, Partition, Partitions, ResponseIndex, Sender, append_batches, try_append_inline,
+};
+use producer_limit::admit_producer;
 use protocol::messages::ProduceRequest;
 use protocol::messages::produce::*;
 use protocol::records::{Batch, BatchError, Codec, batches};
 use protocol::{ErrorCode, Uuid};
+use schema_validation::check_schemas;
 use state::acl::{Operation, Resource};
 use state::cluster::Image;
 use storage::{AppendError, TransactionCheck};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
-
-use context::{Context, HandlerOutcome, HandlerStart};
-use partition::conversion::may_produce_message_sets;
-use coordinator_runtime::{TxnProducer, TxnSupport};
-use foundation::disk_pool::WriterClass;
-use foundation::error::{AppendFailure, AppendRejection, append_failure};
-use partition::{
-    AppendJob, DurabilityResult, Partition, Partitions, ResponseIndex, Sender, append_batches, try_append_inline,
-};
-use current_leader::add_current_leaders;
-use producer_limit::admit_producer;
-use schema_validation::check_schemas;
 
 /// The first version that supports zstd.
 const FIRST_ZSTD_VERSION: i16 = 7;
@@ -491,11 +490,11 @@ fn finish_acks_none(context: &Context, response: &ProduceResponse) -> HandlerOut
 
 #[cfg(test)]
 mod tests {
+    use partition::fixture::Fixture;
     use protocol::records::BatchBuilder;
     use storage::{TxnMarker, Verification, VerificationRequest};
 
     use super::*;
-    use partition::fixture::Fixture;
 
     const PRODUCER: i64 = 7;
 

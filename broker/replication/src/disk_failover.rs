@@ -4,13 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
 use protocol::ErrorCode;
 use state::cluster::{Command, PartitionId};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::warn;
-
-use cluster::Cluster;
 
 pub(super) const PARTITIONS_PER_COMMAND: usize = 1000;
 

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
+use partition::LeadershipTransfer;
 use state::cluster::{PartitionId, is_internal};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -11,8 +13,6 @@ use tracing::warn;
 
 use super::disk_failover::resign_partitions;
 use super::preferred_leader::TRANSFER_BATCH_MAX;
-use cluster::Cluster;
-use partition::LeadershipTransfer;
 
 /// The initial backoff between attempts to give up leadership, doubled each time. If all brokers' disks are full,
 /// leadership would otherwise circulate endlessly.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
+use partition::{PartitionKey, Partitions, RepairStage, flush_all};
 use state::cluster::{
     Image, LeaderlessReason, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaFinding,
     ReplicaReport, Topic,
@@ -13,8 +15,6 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::replica_reports::{partition_id, send_reports};
-use cluster::Cluster;
-use partition::{PartitionKey, Partitions, RepairStage, flush_all};
 
 /// How long, in session timeouts, a replica that may have lost unflushed records waits for other replicas to start
 /// before it lets the controller hold an election without them. Any other replica waits one session timeout.

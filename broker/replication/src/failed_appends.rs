@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use cluster::Cluster;
+use partition::PartitionKey;
 use state::cluster::{Image, MetadataVersion, PartitionId};
 use storage::{AppendError, StorageError};
 use tokio::task::JoinHandle;
 
 use super::disk_failover::{PARTITIONS_PER_COMMAND, propose_resignation};
 use super::replica_reports::partition_id;
-use cluster::Cluster;
-use partition::PartitionKey;
 
 /// A partition whose fetched records could not be appended.
 pub(super) struct FailedAppend {
@@ -84,11 +84,11 @@ impl Resignations {
 
 #[cfg(test)]
 mod tests {
+    use partition::fixture::register_broker;
     use protocol::Uuid;
     use state::cluster::{BrokerIncarnation, Command, NewTopic};
 
     use super::*;
-    use partition::fixture::register_broker;
 
     /// Brokers 1 to 3 share one partition, which broker 1 leads.
     fn image_with_partition(topic_id: Uuid) -> Image {

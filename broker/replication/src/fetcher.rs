@@ -10,6 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
+use cluster::Cluster;
+use foundation::clock::sleep_until_some;
+use foundation::disk_pool::{self, WriterClass};
+use foundation::instruments::FetcherTraffic;
+use partition::{FetchPosition, FetchedPartition, Partition, PartitionKey, apply_responses, flush_all};
 use protocol::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic, PartitionData, ReplicaState};
 use protocol::messages::{FetchRequest, FetchResponse};
 use protocol::wire::Records;
@@ -30,11 +35,6 @@ use super::throttle::{ReplicaThrottle, ReplicationSide};
 use super::tier_exit::refetch_if_evicted;
 use super::tiered_start::{TierCheckWait, fetch_tiered_end, restore_tiered_producers};
 use super::unavailable_replicas::ReplicaCheck;
-use foundation::clock::sleep_until_some;
-use cluster::Cluster;
-use foundation::disk_pool::{self, WriterClass};
-use foundation::instruments::FetcherTraffic;
-use partition::{FetchPosition, FetchedPartition, Partition, PartitionKey, apply_responses, flush_all};
 
 /// The highest Fetch version that the fetcher sends. Later versions add nothing that it uses.
 const MAX_FETCH_VERSION: i16 = 17;

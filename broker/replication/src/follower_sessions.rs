@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Mutex};
 
-use protocol::ErrorCode;
-
 use foundation::mutex::lock;
 use partition::{ChangeFeed, FetchTarget, PartitionKey, TopicKey};
+use protocol::ErrorCode;
 
 /// The session id of a sessionless request or response.
 const NO_SESSION: i32 = 0;

@@ -4,14 +4,13 @@
 //! uncommitted records for part of the earlier epoch, and let it keep them.
 
 use client::{ClientError, Connection};
+use partition::FetchedPartition;
 use protocol::ErrorCode;
 use protocol::messages::OffsetForLeaderEpochRequest;
 use protocol::messages::offset_for_leader_epoch::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use protocol::records::batches;
 use state::replica::EpochEnd;
 use tracing::debug;
-
-use partition::FetchedPartition;
 
 /// Fills in [`FetchedPartition::epoch_starts`]. Returns false if the leader has rejected a query.
 ///

@@ -4,16 +4,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
+use foundation::clock::sleep_until_some;
+use foundation::instruments::FAILED_ISR_UPDATES;
+use partition::{IsrProposal, Partition};
 use protocol::ErrorCode;
 use state::cluster::{AlterPartition, BrokerIncarnation, Command, PartitionId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::debug;
-
-use foundation::clock::sleep_until_some;
-use cluster::Cluster;
-use foundation::instruments::FAILED_ISR_UPDATES;
-use partition::{IsrProposal, Partition};
 
 /// The backoff before retrying a proposal that timed out or was rejected.
 const RETRY_BACKOFF: Duration = Duration::from_millis(60);

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::ClientError;
+use cluster::Cluster;
+use partition::Partition;
 use protocol::ErrorCode;
 use protocol::records::batches;
 use tokio::task::JoinHandle;
 use tracing::debug;
 
 use super::offset_gaps::fetch_committed;
-use cluster::Cluster;
-use partition::Partition;
 
 const FETCH_BYTES: i32 = 1 << 20;
 const RETRY_DELAY: Duration = Duration::from_secs(1);

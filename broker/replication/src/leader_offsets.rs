@@ -1,16 +1,15 @@
 //! Looks up the leader's log start and end offsets after a follower gets OFFSET_OUT_OF_RANGE.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
+use ordered::CollectOrdered;
+use partition::{FetchPosition, FetchedPartition, Partition};
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use state::replica::LeaderResponse;
-
-use partition::{FetchPosition, FetchedPartition, Partition};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -25,15 +25,13 @@ mod unavailable_replicas;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 use cluster::Cluster;
-use fetcher::ReplicaFetcher;
-
 pub use election_log_reports::pending_election;
+use fetcher::ReplicaFetcher;
 pub use follower_sessions::{FollowerSessionRequest, FollowerSessions, SentOffsets, SessionFetch};
 pub use replica_reports::{REPORTS_PER_COMMAND, send_reports};
 pub use throttle::{ReplicaThrottle, ReplicationSide};
+use tokio::sync::watch;
 
 /// Starts the replication tasks. They run until `stop` changes and are idle while every partition has a single
 /// replica.

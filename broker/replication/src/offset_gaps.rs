@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{ClientError, Connection};
+use cluster::Cluster;
+use partition::Partition;
 use protocol::ErrorCode;
 use protocol::messages::FetchRequest;
 use protocol::messages::fetch::{FetchPartition, FetchTopic};
@@ -22,9 +24,6 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
-
-use cluster::Cluster;
-use partition::Partition;
 
 /// A follower serves a consumer's fetch only if that names a rack. No broker is in this one, so none redirects it.
 const RACK: &str = "ottla-replica-comparison";

@@ -1,19 +1,18 @@
 //! Learns the other brokers' retention defaults, so that this broker removes no records by a setting that only it has.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
+use config::VolumeShare;
+use ordered::CollectOrdered;
+use partition::{KnownDefaults, RetentionDefaults};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use state::cluster::Image;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
-
-use cluster::Cluster;
-use config::VolumeShare;
-use partition::{KnownDefaults, RetentionDefaults};
 
 const POLICY_KEY: &str = "log.cleanup.policy";
 const LIMIT_KEY: &str = "ottla.log.retention.total.bytes";

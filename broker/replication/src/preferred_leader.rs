@@ -3,13 +3,12 @@
 
 use std::sync::Arc;
 
+use cluster::Cluster;
+use partition::LeadershipTransfer;
 use state::cluster::{Command, ElectionKind, PartitionId};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::info;
-
-use cluster::Cluster;
-use partition::LeadershipTransfer;
 
 /// The most partitions whose leadership is moved at a time. Until its move completes, a partition accepts only writes
 /// with acks=all.

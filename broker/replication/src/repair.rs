@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::{Cluster, raise_metadata_version};
+use partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage};
 use protocol::ErrorCode;
 use state::cluster::{Image, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaFinding, ReplicaReport};
 use tokio::sync::watch;
@@ -12,8 +14,6 @@ use tokio::time::sleep;
 use super::disk_failover::resign_partitions;
 use super::election_log_reports::LogReporter;
 use super::replica_reports::{partition_id, send_reports};
-use cluster::{Cluster, raise_metadata_version};
-use partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage};
 
 /// The interval between attempts while work is pending.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);

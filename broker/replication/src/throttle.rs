@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
+use access::quota::ReplicationQuota;
 use cluster::Cluster;
 use partition::PartitionKey;
-use access::quota::ReplicationQuota;
 
 /// This broker's role in the throttled replication: leader or follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

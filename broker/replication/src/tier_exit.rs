@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Cluster;
+use foundation::disk_pool::{self, WriterClass};
+use partition::{FetchedPartition, LeadershipTransfer, Partition, PartitionKey, Trim};
 use protocol::ErrorCode;
 use protocol::messages::local_starts::{LocalStartsPartition, LocalStartsRequest};
 use state::cluster::{BackupChange, BackupCommit, Command, Image, MetadataVersion, PartitionBackup, PartitionState};
@@ -12,10 +15,6 @@ use state::replica::{LeaderResponse, TierExitStep};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
-
-use cluster::Cluster;
-use foundation::disk_pool::{self, WriterClass};
-use partition::{FetchedPartition, LeadershipTransfer, Partition, PartitionKey, Trim};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);

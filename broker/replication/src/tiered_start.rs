@@ -5,16 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ClientError, Connection};
+use cluster::Cluster;
+use foundation::clock::wall_ms;
+use foundation::disk_pool::{self, WriterClass};
+use partition::remote::RemoteCounter;
+use partition::{FetchPosition, FetchedPartition, Partition};
 use protocol::messages::tiered_end::{TieredEndRequest, TieredEndResponse};
 use state::replica::LeaderResponse;
 use tokio::time::Instant;
 use tracing::warn;
-
-use foundation::clock::wall_ms;
-use cluster::Cluster;
-use foundation::disk_pool::{self, WriterClass};
-use partition::{FetchPosition, FetchedPartition, Partition};
-use partition::remote::RemoteCounter;
 
 /// Replication must not depend on the bucket for longer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);

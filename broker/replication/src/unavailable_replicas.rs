@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use client::ClientError;
 use client::health::{WARNING_KEY, is_disk_warning};
+use cluster::Cluster;
+use partition::Partition;
 use protocol::messages::describe_configs::DescribeConfigsResource;
 use protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use protocol::messages::{DescribeConfigsRequest, DescribeLogDirsRequest};
@@ -15,8 +17,6 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::peer_defaults::BROKER_RESOURCE;
-use cluster::Cluster;
-use partition::Partition;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -12,7 +12,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use access::authn::Authenticator;
 use bytes::Bytes;
+use context::Broker;
+use context::ConnectionInfo;
+use context::api::EncodedOutcome;
+use foundation::memory::Frame;
 use security::ServerTls;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -31,12 +36,7 @@ use super::socket_budget::{BudgetedSocket, unsent_max_bytes};
 use super::socket_writer::{CountedSocket, WriteHalf};
 use super::tls_halves::split;
 use super::tls_handshake::{AcceptedTls, HandshakeFailure, accept_tls};
-use access::authn::Authenticator;
-use context::Broker;
-use context::ConnectionInfo;
 use crate::dispatch;
-use context::api::EncodedOutcome;
-use foundation::memory::Frame;
 
 /// The combined timeout for the TLS handshake and SASL. Otherwise an unused connection would stay open for minutes.
 pub(super) const AUTHN_TIMEOUT: Duration = Duration::from_secs(10);

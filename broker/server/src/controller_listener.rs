@@ -6,7 +6,11 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
+use access::authn::Authenticator;
 use bytes::{Buf, BytesMut};
+use config::{BrokerConfig, ControllerAccess};
+use context::Broker;
+use context::ConnectionInfo;
 use raft::{KafkaConnection, KafkaHandler, KafkaSession, KafkaStream};
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{oneshot, watch};
@@ -14,10 +18,6 @@ use tokio::time::Instant;
 
 use super::connection::{AUTHN_TIMEOUT, serve_stream};
 use super::tls_halves::{RecordStream, split};
-use access::authn::Authenticator;
-use config::{BrokerConfig, ControllerAccess};
-use context::Broker;
-use context::ConnectionInfo;
 
 struct ControllerListeners {
     /// Weak, because the broker owns the quorum, which owns this.

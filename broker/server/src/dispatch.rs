@@ -9,39 +9,30 @@ mod memory_admission;
 mod memory_costs;
 mod paging;
 
-use std::any::Any;
-use std::future::Future;
 use std::ops::RangeInclusive;
-use std::pin::Pin;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock, OnceLock};
-use std::time::{Duration, Instant};
-
-use bytes::Bytes;
-use protocol::api::{Message, Request};
-use protocol::frame::{self, RequestHeader};
-use protocol::messages::api_versions::ApiVersion;
-use protocol::messages::delete_records::DeleteRecordsByIdRequest;
-use protocol::messages::*;
-use protocol::wire::{Decoder, SHARED_MIN_BYTES};
-use tokio::time::sleep;
-use tracing::{debug, warn};
 
 use access::authn::{SaslSession, SessionValidity};
+use access::quota::CpuMeter;
+use bytes::Bytes;
 use context::Broker;
 use context::api::{Api, EncodedOutcome, HandlerFn, RequestStart, async_deferred, async_immediate};
-use context::{ConnectionInfo, Context, HandlerOutcome, HandlerStart};
-use foundation::instruments::{ApiStats, ClientLatency};
-use foundation::memory::{Frame, Memory};
-use access::quota::{CpuMeter, RequestThrottle};
+use context::{ConnectionInfo, Context};
 use controller_apis::is_offered;
-use memory_admission::Admission;
-use memory_costs::MemoryProfile;
-use paging::{ApiSchema, Layout};
-
+use foundation::instruments::ApiStats;
+use foundation::memory::Frame;
 pub use internal_requests::{
     decode_internal_response, encode_internal_request, handle_internal_request, internal_connection,
 };
+use memory_admission::Admission;
+use memory_costs::MemoryProfile;
+use paging::{ApiSchema, Layout};
+use protocol::api::Request;
+use protocol::frame::RequestHeader;
+use protocol::messages::api_versions::ApiVersion;
+use protocol::messages::*;
+use tokio::time::sleep;
+use tracing::{debug, warn};
 
 /// One API in the dispatch table.
 pub struct Route {

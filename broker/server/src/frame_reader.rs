@@ -16,12 +16,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
+use foundation::memory::{ByteBudget, BytePermit, Frame, Memory};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::spilled_frame::SpilledFrame;
-use foundation::memory::{ByteBudget, BytePermit, Frame, Memory};
 
 /// The smallest buffer allocated for a request that does not fit into the per-thread read buffer. An unauthenticated
 /// connection gets this much without charging its memory budget, because it cannot fall back on a spill file when that

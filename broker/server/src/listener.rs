@@ -6,6 +6,9 @@ use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::authn::Authenticator;
+use config::Listener;
+use context::Broker;
 use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 use tokio::net::TcpListener;
@@ -15,9 +18,6 @@ use tracing::warn;
 use super::connection;
 use super::connection_stats::CONNECTION_STATS;
 use super::socket_budget::unsent_max_bytes;
-use access::authn::Authenticator;
-use context::Broker;
-use config::Listener;
 
 /// The length of the kernel's accept queue.
 const BACKLOG: i32 = 1024;

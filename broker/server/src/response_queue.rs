@@ -211,9 +211,10 @@ impl Buf for Chunks {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use tokio::io::AsyncReadExt;
     use tokio::time::timeout;
+
+    use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 

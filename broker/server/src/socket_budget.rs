@@ -9,11 +9,11 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::BrokerConfig;
+use foundation::memory::{ByteBudget, BytePermit};
 use storage::file_location;
 
 use super::socket_writer::{WriteHalf, read_file_part};
-use config::BrokerConfig;
-use foundation::memory::{ByteBudget, BytePermit};
 
 /// Output up to this size needs no permit. The log never returns so little as a file range.
 const FREE_BYTES: usize = 16 << 10;

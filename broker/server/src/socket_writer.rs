@@ -8,13 +8,12 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use foundation::instruments::ListenerTraffic;
 use storage::{FileLocation, file_location};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 use tokio::task::spawn_blocking;
-
-use foundation::instruments::ListenerTraffic;
 
 /// Chunks per system call; Linux allows up to 1024.
 pub(super) const MAX_SLICES: usize = 64;

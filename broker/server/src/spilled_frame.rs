@@ -4,13 +4,13 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
+use foundation::memory::{Memory, blocking};
 use storage::spill::SpillFile;
 use tokio::io::AsyncReadExt;
 use tokio::time::timeout;
 
 use super::poll_once::now_or_never;
 use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
-use foundation::memory::{Memory, blocking};
 
 /// How much is copied from the socket to the file at a time.
 const PIECE_BYTES: usize = 256 << 10;

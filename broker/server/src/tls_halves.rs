@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use foundation::mutex::lock;
 use storage::file_location;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::timeout;
@@ -19,7 +20,6 @@ use tokio::time::timeout;
 use super::read_half::ReadHalf;
 use super::scratch_buffer::{return_scratch, take_scratch};
 use super::socket_writer::{FILE_MIN_BYTES, MAX_SLICES, WriteHalf, read_file_part};
-use foundation::mutex::lock;
 
 /// The maximum plaintext encrypted at a time. No more is accepted until that piece has been sent.
 const PIECE_BYTES: usize = 64 << 10;

@@ -3,6 +3,7 @@
 
 use std::io::{self, ErrorKind};
 
+use access::authn::run_limited;
 use security::{ServerTls, explain_tls};
 use tokio::net::TcpStream;
 use tokio_rustls::LazyConfigAcceptor;
@@ -12,7 +13,6 @@ use tokio_rustls::rustls::{AlertDescription, Error};
 
 use super::protocol_mismatch::{ProtocolMismatch, sniff_tls};
 use super::tls_stream::TlsStream;
-use access::authn::run_limited;
 
 /// Why a handshake did not complete.
 pub(crate) enum HandshakeFailure {

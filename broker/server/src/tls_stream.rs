@@ -208,6 +208,7 @@ mod tests {
     use std::net::Ipv4Addr;
     use std::time::Duration;
 
+    use foundation::memory::ByteBudget;
     use security::{CertificateAuthority, ClientTls, ServerTls, TlsSettings};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
@@ -223,7 +224,6 @@ mod tests {
     use crate::socket_writer::tests::{file_backed_chunks, send_all};
     use crate::tls_halves::split;
     use crate::tls_handshake::{AcceptedTls, HandshakeFailure, accept_tls};
-    use foundation::memory::ByteBudget;
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -5,7 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::ShareGroupSettings;
 use coordinators::share::{AcquireRequest, AcquiredRange, LogBatch};
+use foundation::memory::Memory;
+use foundation::mutex::lock;
+use partition::{LogSlice, PartitionRead, TrafficMetric, VerifiedRead, charge_until_sent};
 use protocol::ErrorCode;
 use protocol::records::Batch;
 use protocol::wire::Records;
@@ -15,10 +19,6 @@ use tracing::warn;
 use super::leader::{ShareLeader, UnsentDelivery};
 use super::receipt::Receipt;
 use super::session::ShareSession;
-use config::ShareGroupSettings;
-use foundation::memory::Memory;
-use foundation::mutex::lock;
-use partition::{LogSlice, PartitionRead, TrafficMetric, VerifiedRead, charge_until_sent};
 
 /// The bounds on the size of one read. A member usually wants far fewer bytes than its request allows.
 const READ_BYTES: Range<usize> = 16 << 10..4 << 20;
@@ -71,11 +71,7 @@ impl ShareLeader {
     ///
     /// # Errors
     /// The error code of a failed read, or `KAFKA_STORAGE_ERROR` if the records fit neither in memory nor on disk.
-    pub async fn deliver(
-        &self,
-        request: DeliveryRequest<'_>,
-        memory: &Memory,
-    ) -> Result<DeliveredRecords, ErrorCode> {
+    pub async fn deliver(&self, request: DeliveryRequest<'_>, memory: &Memory) -> Result<DeliveredRecords, ErrorCode> {
         let _turn = self.read_turn.lock().await;
         let Some(offset) = self.read_offset(request.settings) else { return Ok(DeliveredRecords::default()) };
         let (slice, batches) = match self.read(self.plan_read(&request, offset), memory).await {

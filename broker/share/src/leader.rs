@@ -5,18 +5,18 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use config::ShareGroupSettings;
 use coordinators::share::{Acknowledgement, AcquiredRange, SharePartition, SharePartitionKey};
+use foundation::clock::Clock;
+use foundation::memory::StateAccount;
+use foundation::mutex::lock;
+use partition::{FetchWaiters, Partition};
 use protocol::ErrorCode;
 use state::cluster::ApiError;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use super::receipt::Receipt;
-use foundation::clock::Clock;
-use config::ShareGroupSettings;
-use foundation::memory::StateAccount;
-use foundation::mutex::lock;
-use partition::{FetchWaiters, Partition};
 
 /// The estimated memory of a share partition and its task, without its ranges.
 pub(super) const SHARE_PARTITION_BYTES: usize = 6 * 1024;

@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use cluster::{Cluster, LatencyClass};
+use config::OffsetReset;
+use foundation::clock::wall_ms;
+use partition::{Partition, PartitionKey};
 use protocol::ErrorCode;
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use tokio::time::timeout;
-
-use foundation::clock::wall_ms;
-use cluster::{Cluster, LatencyClass};
-use config::OffsetReset;
-use partition::{Partition, PartitionKey};
 
 /// The special timestamps of ListOffsets.
 const LATEST: i64 = -1;

@@ -3,12 +3,16 @@
 //! A partition is stalled while it has lag and the group finishes none of its records. The cause does not matter, so
 //! this also covers a group without members, a blocked dead-letter queue, and a partition that its leader cannot load.
 
-use ordered::OrderBy;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::health::{self, Finding};
+use coordinator_runtime::GroupCoordinators;
 use coordinators::group::{GroupRequest, GroupResponse, ListRequest, ShareGroupOperation};
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
+use ordered::OrderBy;
+use partition::PartitionKey;
 use state::cluster::SHARE_STATE_TOPIC;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -18,9 +22,6 @@ use super::dead_letters::unusable_queue;
 use super::progress::{PartitionProgress, read_progress};
 use super::queue_status::{QueueStatus, Stall, Waiting};
 use super::registry::SharePartitions;
-use coordinator_runtime::GroupCoordinators;
-use foundation::mutex::lock;
-use partition::PartitionKey;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a check is at least this many times its duration, which bounds the cost for large groups.
@@ -34,16 +35,18 @@ const STALL_LOCK_DURATIONS: u32 = 2;
 
 impl SharePartitions {
     /// Checks the groups now if that is quick. Otherwise the results of the periodic check stand.
-    pub async fn refresh_monitor(&self) {
-        let refresh = async {
-            let last_duration = self.monitor.checking.lock().await;
-            if *last_duration < QUICK_CHECK {
-                check_all(self).await;
+    pub fn refresh_monitor(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let refresh = async {
+                let last_duration = self.monitor.checking.lock().await;
+                if *last_duration < QUICK_CHECK {
+                    check_all(self).await;
+                }
+            };
+            if self.cluster.image().topic(SHARE_STATE_TOPIC).is_some() {
+                let _ = timeout(5 * QUICK_CHECK, Box::pin(refresh)).await;
             }
-        };
-        if self.cluster.image().topic(SHARE_STATE_TOPIC).is_some() {
-            let _ = timeout(5 * QUICK_CHECK, Box::pin(refresh)).await;
-        }
+        })
     }
 
     /// The problems of the groups for which `is_visible` holds.
@@ -67,24 +70,26 @@ impl SharePartitions {
 }
 
 /// Sleeps until share groups are used, and then checks them periodically until `stop` changes.
-pub async fn monitor_queues(registry: Arc<SharePartitions>, mut stop: watch::Receiver<bool>) {
-    let mut images = registry.cluster.applied_images();
-    let work = async {
-        while images.wait_for(|image| image.topic(SHARE_STATE_TOPIC).is_some()).await.is_ok() {
-            let mut duration = registry.monitor.checking.lock().await;
-            let started = Instant::now();
-            Box::pin(check_all(&registry)).await;
-            *duration = started.elapsed();
-            // A check that is slow because a broker is down must not delay the next one by minutes.
-            let pause = (*duration * PAUSE_FACTOR).clamp(CHECK_INTERVAL, 6 * CHECK_INTERVAL);
-            drop(duration);
-            sleep(pause).await;
+pub fn monitor_queues(registry: Arc<SharePartitions>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut images = registry.cluster.applied_images();
+        let work = async {
+            while images.wait_for(|image| image.topic(SHARE_STATE_TOPIC).is_some()).await.is_ok() {
+                let mut duration = registry.monitor.checking.lock().await;
+                let started = Instant::now();
+                Box::pin(check_all(&registry)).await;
+                *duration = started.elapsed();
+                // A check that is slow because a broker is down must not delay the next one by minutes.
+                let pause = (*duration * PAUSE_FACTOR).clamp(CHECK_INTERVAL, 6 * CHECK_INTERVAL);
+                drop(duration);
+                sleep(pause).await;
+            }
+        };
+        tokio::select! {
+            () = work => {}
+            _ = stop.changed() => {}
         }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stop.changed() => {}
-    }
+    })
 }
 
 async fn check_all(registry: &SharePartitions) {

@@ -5,7 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::OffsetReset;
 use coordinators::share::{ShareOperation, SharePartition, SharePartitionKey, StoredState};
+use foundation::clock::sleep_until_some;
+use foundation::mutex::lock;
 use protocol::ErrorCode;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -15,9 +18,6 @@ use super::leader::ShareLeader;
 use super::log_offsets::local_offset;
 use super::registry::{SharePartitionLease, SharePartitions};
 use super::unsaved_start::{self, NOT_ASSIGNED};
-use foundation::clock::sleep_until_some;
-use config::OffsetReset;
-use foundation::mutex::lock;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 

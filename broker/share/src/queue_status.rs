@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use foundation::mutex::lock;
 use partition::PartitionKey;
+use tokio::time::Instant;
 
 /// The result of the last check of each group.
 #[derive(Default)]

@@ -12,19 +12,19 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use cluster::Cluster;
+use config::ShareGroupSettings;
+use coordinator_runtime::{GroupCoordinators, ShareCoordinators};
 use coordinators::share::{AcknowledgeType, Acknowledgement, DeliverySummary, SharePartition, SharePartitionKey};
+use foundation::memory::StateKind;
+use foundation::mutex::lock;
+use partition::PartitionKey;
 use protocol::ErrorCode;
 use state::cluster::ApiError;
 
 use super::dead_letters::{DeadLetterCounts, DeadLetterQueues};
 use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader, base_bytes};
 use super::queue_status::QueueMonitor;
-use cluster::Cluster;
-use config::ShareGroupSettings;
-use coordinator_runtime::{GroupCoordinators, ShareCoordinators};
-use foundation::memory::StateKind;
-use foundation::mutex::lock;
-use partition::PartitionKey;
 
 /// All loaded share partitions.
 pub struct SharePartitions {

@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use coordinators::share::SharePartitionKey;
+use foundation::memory::{StateAccount, StateKind};
+use foundation::mutex::lock;
+use partition::{FetchWaiter, FetchWaiters, PartitionKey};
 use protocol::ErrorCode;
 
 use super::leader::PendingSave;
 use super::registry::{SharePartitionLease, SharePartitions};
 use super::session_partition::{FetchPass, SessionPartition};
-use foundation::memory::{StateAccount, StateKind};
-use foundation::mutex::lock;
-use partition::{FetchWaiter, FetchWaiters, PartitionKey};
 
 /// The estimated memory of a session without its IDs and partitions.
 const SESSION_BYTES: usize = 2048;
@@ -179,11 +179,7 @@ impl ShareSession {
     ///
     /// # Errors
     /// `SHARE_SESSION_LIMIT_REACHED` if there is no memory for them.
-    pub fn update(
-        &self,
-        added: &[PartitionKey],
-        forgotten: &[PartitionKey],
-    ) -> Result<Vec<PartitionKey>, ErrorCode> {
+    pub fn update(&self, added: &[PartitionKey], forgotten: &[PartitionKey]) -> Result<Vec<PartitionKey>, ErrorCode> {
         let partitions = &mut lock(&self.state).partitions;
         self.reserve(partitions.len() + added.iter().filter(|key| !partitions.contains_key(key)).count())?;
         // A request lists a partition again to acknowledge its records, which can make others available.

@@ -7,15 +7,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ShareGroupSettings;
 use coordinators::share::SharePartitionKey;
+use foundation::mutex::lock;
+use partition::{FetchWaiter, Partition};
 use protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::registry::{SharePartitionLease, SharePartitions};
 use super::unsaved_start::NOT_ASSIGNED;
-use config::ShareGroupSettings;
-use foundation::mutex::lock;
-use partition::{FetchWaiter, Partition};
 
 /// When to look again at a partition whose records may become available without an append.
 pub const RECHECK_INTERVAL: Duration = Duration::from_secs(1);

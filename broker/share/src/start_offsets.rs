@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use coordinators::group::{ShareGroup, ShareGroupOperation, Topics, UnstartedTopic};
 use coordinators::share::ShareOperation;
+use futures_util::future::BoxFuture;
+use partition::PartitionKey;
 use protocol::ErrorCode;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::log_offsets::offsets;
 use super::registry::SharePartitions;
-use partition::PartitionKey;
 
 /// The start offset that leaves the choice to the partition's leader.
 const LEADER_CHOOSES: i64 = -1;
@@ -33,45 +34,49 @@ pub enum StartFailure {
 ///
 /// # Errors
 /// Only if a topic is new to the group. The others lose no records by a delay, and the next heartbeat tries again.
-pub async fn save_start_offsets(
-    registry: &SharePartitions,
-    group_id: &str,
-    member_id: &str,
+pub fn save_start_offsets<'a>(
+    registry: &'a SharePartitions,
+    group_id: &'a str,
+    member_id: &'a str,
     may_wait: bool,
-) -> Result<(), StartFailure> {
-    let mut has_new_topics = true;
-    let turn = registry.start_turn(group_id);
-    let find = async || {
-        let group = registry.groups.operate_share_group(group_id, ShareGroupOperation::Describe).await;
-        let group = group.map_err(|error| error.error)?;
-        let names = group.members.get(member_id).map_or(&[][..], |member| &member.metadata.topic_names);
-        let unstarted: Vec<_> = group.unstarted(names, &Topics::new(registry.cluster.image())).collect();
-        Ok::<_, ErrorCode>((group, unstarted))
-    };
-    let saving = async {
-        let (group, unstarted) = find().await?;
-        has_new_topics = unstarted.iter().any(|topic| !group.knows(topic.topic_id));
-        drop(group);
-        let turn = if may_wait { Some(turn.lock().await) } else { turn.try_lock().ok() };
-        let Some(_turn) = turn else { return Ok(()) };
-        let (group, mut unstarted) = find().await?;
-        // A topic that is no longer listed was deleted, and state that the group does not list could not be deleted.
-        unstarted.retain(|topic| group.topics.contains_key(&topic.topic_id));
-        for keys in partitions(&unstarted).chunks(STEP_PARTITIONS) {
-            start(registry, group_id, &group, keys).await?;
-        }
-        confirm(registry, group_id, unstarted).await
-    };
-    let limit = 3 * registry.cluster.config().share.write_timeout;
-    let Err(error) = timeout(limit, saving).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) else { return Ok(()) };
-    let (failure, remedy) = match error {
-        ErrorCode::POLICY_VIOLATION => {
-            (StartFailure::NoMemory, "raise ottla.memory.limit, or delete unused share groups")
-        }
-        _ => (StartFailure::Unavailable, "check the leaders and ISR of __share_group_state"),
-    };
-    warn!(group = group_id, %error, "failed to save a share group's start offsets; those partitions are not delivered until a retry succeeds; {remedy}");
-    if has_new_topics { Err(failure) } else { Ok(()) }
+) -> BoxFuture<'a, Result<(), StartFailure>> {
+    Box::pin(async move {
+        let mut has_new_topics = true;
+        let turn = registry.start_turn(group_id);
+        let find = async || {
+            let group = registry.groups.operate_share_group(group_id, ShareGroupOperation::Describe).await;
+            let group = group.map_err(|error| error.error)?;
+            let names = group.members.get(member_id).map_or(&[][..], |member| &member.metadata.topic_names);
+            let unstarted: Vec<_> = group.unstarted(names, &Topics::new(registry.cluster.image())).collect();
+            Ok::<_, ErrorCode>((group, unstarted))
+        };
+        let saving = async {
+            let (group, unstarted) = find().await?;
+            has_new_topics = unstarted.iter().any(|topic| !group.knows(topic.topic_id));
+            drop(group);
+            let turn = if may_wait { Some(turn.lock().await) } else { turn.try_lock().ok() };
+            let Some(_turn) = turn else { return Ok(()) };
+            let (group, mut unstarted) = find().await?;
+            // A topic that is no longer listed was deleted, and state that the group does not list could not be deleted.
+            unstarted.retain(|topic| group.topics.contains_key(&topic.topic_id));
+            for keys in partitions(&unstarted).chunks(STEP_PARTITIONS) {
+                start(registry, group_id, &group, keys).await?;
+            }
+            confirm(registry, group_id, unstarted).await
+        };
+        let limit = 3 * registry.cluster.config().share.write_timeout;
+        let Err(error) = timeout(limit, saving).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) else {
+            return Ok(());
+        };
+        let (failure, remedy) = match error {
+            ErrorCode::POLICY_VIOLATION => {
+                (StartFailure::NoMemory, "raise ottla.memory.limit, or delete unused share groups")
+            }
+            _ => (StartFailure::Unavailable, "check the leaders and ISR of __share_group_state"),
+        };
+        warn!(group = group_id, %error, "failed to save a share group's start offsets; those partitions are not delivered until a retry succeeds; {remedy}");
+        if has_new_topics { Err(failure) } else { Ok(()) }
+    })
 }
 
 /// Makes a group know topics in which an operator has set offsets. In their other partitions,

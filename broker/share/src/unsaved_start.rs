@@ -3,19 +3,18 @@
 //! The group's coordinator saves start offsets before it assigns partitions. It may have failed to, and a group of an
 //! earlier release has none. The leader then asks it, because only a group that lists the topic can delete the state.
 
+use cluster::LatencyClass;
+use coordinators::group::ShareGroupOperation;
+use coordinators::share::SharePartitionKey;
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
 use protocol::messages::{DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest};
-
-use coordinators::group::ShareGroupOperation;
-use coordinators::share::SharePartitionKey;
 use tokio::time::timeout;
 
 use super::registry::SharePartitions;
-use cluster::LatencyClass;
 
 /// The error for a partition that is not assigned to any member of the group.
 pub(super) const NOT_ASSIGNED: ErrorCode = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;

@@ -1,12 +1,12 @@
 //! Has a claim on a standalone node's address confirmed by the claimant's controller listener, with the credentials that the
 //! node would have as a member.
 
+use cluster::{Cluster, UnconfirmedClaim};
 use tracing::debug;
 
 use super::future_member::{member_config, with_own_list};
 use super::ports::outbound_only;
 use super::{BrokerError, prepare_certificates};
-use cluster::{Cluster, UnconfirmedClaim};
 
 /// Never returns.
 pub(super) async fn confirm_claims(cluster: &Cluster, is_listed: bool) {

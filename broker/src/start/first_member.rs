@@ -8,6 +8,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::{Cluster, JoinRequest};
+use config::{BrokerConfig, ConfigSource};
 use raft::{KafkaHandler, MultiNodeConfig};
 use tracing::{error, info};
 
@@ -16,8 +18,6 @@ use super::future_member::{member_config, with_own_list};
 use super::ports::bind_controllers;
 use super::standalone_or_cluster::blocking;
 use super::{BrokerError, member_marker, prepare_certificates};
-use cluster::{Cluster, JoinRequest};
-use config::{BrokerConfig, ConfigSource};
 
 const MARKER_RETRY_DELAY: Duration = Duration::from_secs(2);
 

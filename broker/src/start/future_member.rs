@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use config::{BrokerConfig, ConfigSource, Membership, member_address};
 use raft::PeerAuthn;
 
 use super::BrokerError;
 use super::standalone_or_cluster::{blocking, identify_local_node, resolve};
-use config::{BrokerConfig, ConfigSource, Membership, member_address};
 
 /// Returns the settings with a controller list that names only this node.
 pub(super) async fn with_own_list(

@@ -1,11 +1,14 @@
 //! `--join`: finds the cluster's controllers through a broker or controller address, and gets a node ID if necessary.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::authn::ListenerCertificates;
 use client::ClientError;
+use cluster::PeerCredentials;
+use config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, Membership, member_address};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::prepare_join::PrepareJoinRequest;
 use raft::{ClusterContact, ContactError, MemberAddress, StoredMembers};
@@ -15,9 +18,6 @@ use tracing::{info, warn};
 
 use super::ports::outbound_only;
 use super::{BrokerError, prepare_certificates};
-use access::authn::ListenerCertificates;
-use cluster::PeerCredentials;
-use config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, Membership, member_address};
 
 const CLIENT_ID: &str = "ottla-join";
 const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);

@@ -4,6 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cluster::new_id;
+use config::{BrokerConfig, absolute_dir};
 use raft::{METADATA_DIR, Quorum};
 use state::cluster::MetadataVersion;
 use storage::dir_set::{DirSet, DirSetConfig, check_new_metadata_dir, was_used};
@@ -11,8 +13,6 @@ use storage::{Disk, LogDir, OsDisk, StorageError};
 
 use super::BrokerError;
 use super::windows_drives::warn_if_on_windows_drive;
-use cluster::new_id;
-use config::{BrokerConfig, absolute_dir};
 
 /// Rejects directories that cannot belong together, before any of them is modified.
 pub(super) fn check(config: &BrokerConfig) -> Result<(), BrokerError> {

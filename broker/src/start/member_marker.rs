@@ -3,10 +3,9 @@
 use std::io;
 use std::path::Path;
 
+use config::member_address;
 use raft::{JOINED_FILE, MemberAddress};
 use storage::{OsDisk, file_io};
-
-use config::member_address;
 
 /// The key under which the file holds the address of the node's controller listener.
 const ADDRESS_KEY: &str = "controller.address=";

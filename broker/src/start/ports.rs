@@ -4,13 +4,13 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use raft::{MemberTls, MultiNodeConfig};
-
-use super::BrokerError;
 use access::authn::ListenerCertificates;
 use cluster::PeerCredentials;
 use config::{BrokerConfig, Listener, Membership};
-use server::{BoundListener};
+use raft::{MemberTls, MultiNodeConfig};
+use server::BoundListener;
+
+use super::BrokerError;
 
 /// Binds the client listeners.
 ///

@@ -5,8 +5,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::{new_id, raise_metadata_version};
+use config::BrokerConfig;
 use protocol::{ErrorCode, Uuid};
 use raft::{BrokerEpochMarker, OsDisk, ProposeError, Quorum};
+use replication::REPORTS_PER_COMMAND;
+use server::BoundListener;
 use state::cluster::{
     BrokerIncarnation, BrokerRegistration, Command, CommandResult, Listener, Loss, MetadataVersion, PartitionId,
     PartitionState, RegisterBroker, ReplicaFinding, ReplicaReport, Topic,
@@ -16,10 +20,6 @@ use storage::{StorageError, TopicPartition};
 use tracing::warn;
 
 use super::BrokerError;
-use cluster::{new_id, raise_metadata_version};
-use config::BrokerConfig;
-use replication::REPORTS_PER_COMMAND;
-use server::BoundListener;
 
 /// After this many conflicting registration attempts, the broker concludes that another broker uses its `node.id`.
 const ATTEMPTS_MAX: usize = 5;

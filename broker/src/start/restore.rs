@@ -3,16 +3,16 @@
 use std::io;
 use std::sync::Arc;
 
+use backup::{prepare_to_run_without_bucket, restored_cluster_id};
+use config::{BrokerConfig, Roles};
+use context::Broker;
+use context::health::Health;
+use foundation::memory::blocking;
+use partition::remote::RemoteStorage;
 use raft::QuorumConfig;
 use storage::{OsDisk, file_io};
 
 use super::BrokerError;
-use backup::{prepare_to_run_without_bucket, restored_cluster_id};
-use context::Broker;
-use config::{BrokerConfig, Roles};
-use context::health::Health;
-use foundation::memory::blocking;
-use partition::remote::RemoteStorage;
 
 /// Exists from the first start with `ottla.restore` until the node has seen the outcome.
 const PENDING_FILE: &str = "ottla-restore-pending";

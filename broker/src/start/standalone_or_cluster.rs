@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use cluster::{StoredFence, take_stored_fence};
+use config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 use raft::{InitialQuorum, JOINED_FILE, METADATA_DIR, MemberAddress, PeerAuthn, RaftError, StoredMembers};
 use state::cluster::Image;
 use storage::{LogDir, OsDisk};
@@ -12,8 +14,6 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{BrokerError, join, member_marker};
-use cluster::{StoredFence, take_stored_fence};
-use config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
 /// How long a member waits for its own name to resolve to this machine. DNS follows a new address with a delay.
 const OWN_NAME_TIMEOUT: Duration = Duration::from_secs(60);

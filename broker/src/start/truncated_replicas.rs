@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
+use cluster::{Cluster, raise_metadata_version};
+use partition::Partition;
 use state::cluster::{Image, Loss, MetadataVersion};
 use tracing::{debug, warn};
 
 use super::BrokerError;
 use super::registration::{replicated_partitions, report_loss};
-use cluster::{Cluster, raise_metadata_version};
-use partition::Partition;
 
 /// Call this after the logs are open and before the broker is unfenced, so that no election trusts such a replica.
 pub(super) async fn report(cluster: &Arc<Cluster>) -> Result<(), BrokerError> {

@@ -16,21 +16,19 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use protocol::messages::PushTelemetryRequest;
-use protocol::records::{Codec, CodecError, decompress};
-use protocol::{ErrorCode, Uuid};
-use state::cluster::{Configs, Image};
-use tracing::warn;
-
 use foundation::instruments::Counter;
 use foundation::mutex::lock;
 use instances::{Instance, Instances};
 use otlp::{Point, Sink};
+use protocol::messages::PushTelemetryRequest;
+use protocol::records::{Codec, CodecError, decompress};
+use protocol::{ErrorCode, Uuid};
 use series::SeriesStore;
-use subscription::EffectiveSubscription;
-
 pub use series::{Dropped, Family};
+use state::cluster::{Configs, Image};
+use subscription::EffectiveSubscription;
 pub use subscription::{Client, Subscription};
+use tracing::warn;
 
 /// How long a terminating client's last push stays exported, so that a scrape can see it.
 const TERMINATING_RETENTION_MS: u64 = 120_000;
@@ -197,13 +195,7 @@ impl Telemetry {
     /// # Errors
     /// `TELEMETRY_TOO_LARGE` if the payload is larger or has too many data points; `INVALID_RECORD` if it is
     /// malformed.
-    pub fn store(
-        &self,
-        push: &AdmittedPush,
-        client_id: &str,
-        max_bytes: usize,
-        now_ms: u64,
-    ) -> Result<(), ErrorCode> {
+    pub fn store(&self, push: &AdmittedPush, client_id: &str, max_bytes: usize, now_ms: u64) -> Result<(), ErrorCode> {
         if push.payload.is_empty() {
             lock(&self.series).touch(push.client_instance_id, now_ms, push.expires_ms);
             return Ok(());

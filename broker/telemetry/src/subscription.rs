@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use config::validate_client_metrics;
 use protocol::{ErrorCode, Uuid};
 use regex_lite::{Regex, RegexBuilder};
 use state::cluster::ApiError;
-
-use config::validate_client_metrics;
 
 /// The push interval for clients that match no subscription and for subscriptions that set none.
 pub(super) const DEFAULT_INTERVAL_MS: u32 = 300_000;
@@ -157,7 +156,7 @@ impl EffectiveSubscription {
 mod tests {
     use super::*;
 
-    pub fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    pub(crate) fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::start;
+use config::{ConfigInput, ConfigSource};
+use context::Broker;
 use coordinators::group::{CommitPartition, CommitTopic, Committer, GroupRequest, OffsetCommitRequest};
 use state::cluster::{BrokerIncarnation, Command, Image, OFFSETS_TOPIC};
 use tokio::time::timeout;
-
-use context::Broker;
-use config::{ConfigInput, ConfigSource};
-use broker::start;
 
 const GROUP: &str = "readers";
 /// A generous timeout for every wait in these tests.

@@ -5,22 +5,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use broker::{RunningBroker, start};
+use config::{ConfigInput, ConfigSource};
+use context::Broker;
+use coordinator_runtime::{TxnProducer, TxnSupport, VerificationResult};
 use coordinators::transaction::{
     AddPartitionsRequest, EndTxnRequest, InitProducerIdRequest, Partitions, ProducerResponse, TransactionRequest,
     TransactionResponse, TransactionVersion,
 };
+use foundation::disk_pool::WriterClass;
+use partition::{AppendJob, Partition, ResponseIndex, append_batches};
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
 use state::cluster::TRANSACTIONS_TOPIC;
 use storage::TransactionCheck;
 use tempfile::TempDir;
-
-use coordinator_runtime::{TxnProducer, TxnSupport, VerificationResult};
-use context::Broker;
-use config::{ConfigInput, ConfigSource};
-use foundation::disk_pool::WriterClass;
-use partition::{AppendJob, Partition, ResponseIndex, append_batches};
-use broker::{RunningBroker, start};
 
 const TRANSACTIONAL_ID: &str = "transactional";
 const TOPIC: &str = "written";

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -15,10 +16,12 @@ use crate::socket::tls_host;
 
 /// Returns the DER certificate chain of the server at `host:port`, leaf first, or an empty list if none arrives within
 /// `limit`. The handshake is then aborted, so no data is sent to the unverified server.
-pub async fn fetch_server_certificates(address: &str, limit: Duration) -> Vec<Vec<u8>> {
-    let verifier = Arc::new(RecordingVerifier { chain: Mutex::default(), provider: Arc::new(provider()) });
-    let _ = timeout(limit, handshake(address, &verifier)).await;
-    std::mem::take(&mut *verifier.chain.lock().unwrap_or_else(PoisonError::into_inner))
+pub fn fetch_server_certificates(address: &str, limit: Duration) -> BoxFuture<'_, Vec<Vec<u8>>> {
+    Box::pin(async move {
+        let verifier = Arc::new(RecordingVerifier { chain: Mutex::default(), provider: Arc::new(provider()) });
+        let _ = timeout(limit, handshake(address, &verifier)).await;
+        std::mem::take(&mut *verifier.chain.lock().unwrap_or_else(PoisonError::into_inner))
+    })
 }
 
 #[allow(deprecated, reason = "it lacks post-quantum key exchange; nothing secret is said here")]

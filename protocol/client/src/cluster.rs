@@ -1,5 +1,6 @@
 //! The client's view of a cluster: cached metadata and connections to the brokers.
 
+use futures_util::future::BoxFuture;
 use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,6 +13,9 @@ use security::ClientSecurity;
 
 use crate::retry::Retries;
 use crate::{ClientError, Connection, TopicMetadata};
+
+/// One topic's metadata, or why it is missing.
+type TopicLookup = Result<Arc<TopicMetadata>, ClientError>;
 
 /// FindCoordinator key types.
 const GROUP_KEY_TYPE: i8 = 0;
@@ -52,36 +56,38 @@ pub(crate) enum ConnectionKind {
 
 impl Cluster {
     /// Connects in plaintext to the first reachable broker of a comma-separated list.
-    pub async fn connect(bootstrap: &str, client_id: &str) -> Result<Cluster, ClientError> {
-        Cluster::connect_as(bootstrap, client_id, ClientSecurity::plaintext()).await
+    pub fn connect<'a>(bootstrap: &'a str, client_id: &'a str) -> BoxFuture<'a, Result<Cluster, ClientError>> {
+        Box::pin(async move { Cluster::connect_as(bootstrap, client_id, ClientSecurity::plaintext()).await })
     }
 
     /// Like [`Cluster::connect`], but every connection uses the TLS and SASL settings in `security`.
     ///
     /// # Errors
     /// If no broker is reachable, or TLS or SASL authentication fails.
-    pub async fn connect_as(
-        bootstrap: &str,
-        client_id: &str,
+    pub fn connect_as<'a>(
+        bootstrap: &'a str,
+        client_id: &'a str,
         security: Arc<ClientSecurity>,
-    ) -> Result<Cluster, ClientError> {
-        // As in Kafka's clients, an address may have a listener name prefix: PLAINTEXT://host:port.
-        let bootstrap = bootstrap.split(',').map(|address| match address.split_once("://") {
-            Some((_, address)) => address.trim(),
-            None => address.trim(),
-        });
-        let bootstrap = bootstrap.filter(|address| !address.is_empty());
-        let cluster = Cluster {
-            inner: Arc::new(Inner {
-                bootstrap: bootstrap.map(str::to_owned).collect(),
-                client_id: client_id.into(),
-                security,
-                is_controllers: false,
-                state: Mutex::default(),
-            }),
-        };
-        cluster.refresh(Some(&[]), false).await?;
-        Ok(cluster)
+    ) -> BoxFuture<'a, Result<Cluster, ClientError>> {
+        Box::pin(async move {
+            // As in Kafka's clients, an address may have a listener name prefix: PLAINTEXT://host:port.
+            let bootstrap = bootstrap.split(',').map(|address| match address.split_once("://") {
+                Some((_, address)) => address.trim(),
+                None => address.trim(),
+            });
+            let bootstrap = bootstrap.filter(|address| !address.is_empty());
+            let cluster = Cluster {
+                inner: Arc::new(Inner {
+                    bootstrap: bootstrap.map(str::to_owned).collect(),
+                    client_id: client_id.into(),
+                    security,
+                    is_controllers: false,
+                    state: Mutex::default(),
+                }),
+            };
+            cluster.refresh(Some(&[]), false).await?;
+            Ok(cluster)
+        })
     }
 
     /// Creates a handle to the controller listeners at `addresses`, by node id (KIP-919). Controllers serve no metadata,
@@ -97,17 +103,19 @@ impl Cluster {
     }
 
     /// Returns a connection to any reachable broker.
-    pub async fn any(&self) -> Result<Arc<Connection>, ClientError> {
-        let known = self.known_addresses();
-        let mut reason = "the bootstrap server list is empty".to_string();
-        for address in known.iter().chain(&self.inner.bootstrap) {
-            match self.connection(address, ConnectionKind::Main).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) if error.is_authentication_error() => return Err(error),
-                Err(error) => reason = error.to_string(),
+    pub fn any(&self) -> BoxFuture<'_, Result<Arc<Connection>, ClientError>> {
+        Box::pin(async move {
+            let known = self.known_addresses();
+            let mut reason = "the bootstrap server list is empty".to_string();
+            for address in known.iter().chain(&self.inner.bootstrap) {
+                match self.connection(address, ConnectionKind::Main).await {
+                    Ok(connection) => return Ok(connection),
+                    Err(error) if error.is_authentication_error() => return Err(error),
+                    Err(error) => reason = error.to_string(),
+                }
             }
-        }
-        Err(ClientError::NoBroker { reason })
+            Err(ClientError::NoBroker { reason })
+        })
     }
 
     /// Returns the broker addresses. The order rotates whenever cached metadata turns out to be stale, so that the
@@ -126,8 +134,8 @@ impl Cluster {
     }
 
     /// Returns a connection to the broker with this id. Fails if the broker is unknown or unreachable.
-    pub async fn broker(&self, id: i32) -> Result<Arc<Connection>, ClientError> {
-        self.broker_connection(id, ConnectionKind::Main).await
+    pub fn broker(&self, id: i32) -> BoxFuture<'_, Result<Arc<Connection>, ClientError>> {
+        Box::pin(async move { self.broker_connection(id, ConnectionKind::Main).await })
     }
 
     pub(crate) async fn broker_connection(
@@ -164,14 +172,16 @@ impl Cluster {
     }
 
     /// Refreshes the metadata and returns a connection to every broker. Fails if any broker is unreachable.
-    pub async fn brokers(&self) -> Result<Vec<Arc<Connection>>, ClientError> {
-        self.refresh(Some(&[]), false).await?;
-        let addresses: Vec<String> = self.state().addresses.values().cloned().collect();
-        let mut connections = Vec::with_capacity(addresses.len());
-        for address in addresses {
-            connections.push(self.connection(&address, ConnectionKind::Main).await?);
-        }
-        Ok(connections)
+    pub fn brokers(&self) -> BoxFuture<'_, Result<Vec<Arc<Connection>>, ClientError>> {
+        Box::pin(async move {
+            self.refresh(Some(&[]), false).await?;
+            let addresses: Vec<String> = self.state().addresses.values().cloned().collect();
+            let mut connections = Vec::with_capacity(addresses.len());
+            for address in addresses {
+                connections.push(self.connection(&address, ConnectionKind::Main).await?);
+            }
+            Ok(connections)
+        })
     }
 
     /// Sends an admin request to the controller. `code` extracts the response's error code; on NOT_CONTROLLER the
@@ -204,13 +214,16 @@ impl Cluster {
     }
 
     /// Returns a connection to the group's coordinator, retrying on retriable errors.
-    pub async fn coordinator(&self, group_id: &str) -> Result<Arc<Connection>, ClientError> {
-        self.connect_coordinator(group_id, GROUP_KEY_TYPE).await
+    pub fn coordinator<'a>(&'a self, group_id: &'a str) -> BoxFuture<'a, Result<Arc<Connection>, ClientError>> {
+        Box::pin(async move { self.connect_coordinator(group_id, GROUP_KEY_TYPE).await })
     }
 
     /// Returns a connection to the transaction coordinator of `transactional_id`, retrying on retriable errors.
-    pub async fn transaction_coordinator(&self, transactional_id: &str) -> Result<Arc<Connection>, ClientError> {
-        self.connect_coordinator(transactional_id, TRANSACTION_KEY_TYPE).await
+    pub fn transaction_coordinator<'a>(
+        &'a self,
+        transactional_id: &'a str,
+    ) -> BoxFuture<'a, Result<Arc<Connection>, ClientError>> {
+        Box::pin(async move { self.connect_coordinator(transactional_id, TRANSACTION_KEY_TYPE).await })
     }
 
     /// Returns the broker id of the transaction coordinator, retrying on retriable errors.
@@ -266,11 +279,8 @@ impl Cluster {
     }
 
     /// Fetches metadata for `names`, or for all topics if `None`. Each topic has its own result.
-    pub async fn topics(
-        &self,
-        names: Option<&[&str]>,
-    ) -> Result<Vec<Result<Arc<TopicMetadata>, ClientError>>, ClientError> {
-        self.refresh(names, false).await
+    pub fn topics<'a>(&'a self, names: Option<&'a [&'a str]>) -> BoxFuture<'a, Result<Vec<TopicLookup>, ClientError>> {
+        Box::pin(async move { self.refresh(names, false).await })
     }
 
     /// Fetches fresh metadata for one topic. Fails with UNKNOWN_TOPIC_OR_PARTITION if the topic does not exist.
@@ -290,14 +300,16 @@ impl Cluster {
 
     /// Fetches metadata for one topic, allowing the broker to auto-create it. Retries, because a new topic takes time
     /// to reach all brokers.
-    pub async fn topic_or_create(&self, name: &str) -> Result<Arc<TopicMetadata>, ClientError> {
-        let mut retries = Retries::default();
-        loop {
-            match self.one_topic(name, true).await {
-                Ok(topic) => return Ok(topic),
-                Err(failure) => retries.after(failure).await?,
+    pub fn topic_or_create<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Arc<TopicMetadata>, ClientError>> {
+        Box::pin(async move {
+            let mut retries = Retries::default();
+            loop {
+                match self.one_topic(name, true).await {
+                    Ok(topic) => return Ok(topic),
+                    Err(failure) => retries.after(failure).await?,
+                }
             }
-        }
+        })
     }
 
     async fn one_topic(&self, name: &str, create: bool) -> Result<Arc<TopicMetadata>, ClientError> {

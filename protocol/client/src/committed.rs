@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
@@ -32,19 +33,21 @@ pub struct CommittedOffset {
 ///
 /// # Errors
 /// The group-level error or the first partition error, after retries.
-pub async fn fetch_committed(
-    cluster: &Cluster,
-    group_id: &str,
-    partitions: Option<&[TopicPartition]>,
-) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-    let request = request(group_id, partitions, false);
-    let mut retries = Retries::default();
-    loop {
-        match fetch_once(cluster, group_id, &request).await {
-            Ok(found) => return Ok(found),
-            Err(failure) => retries.after(failure).await?,
+pub fn fetch_committed<'a>(
+    cluster: &'a Cluster,
+    group_id: &'a str,
+    partitions: Option<&'a [TopicPartition]>,
+) -> BoxFuture<'a, Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>> {
+    Box::pin(async move {
+        let request = request(group_id, partitions, false);
+        let mut retries = Retries::default();
+        loop {
+            match fetch_once(cluster, group_id, &request).await {
+                Ok(found) => return Ok(found),
+                Err(failure) => retries.after(failure).await?,
+            }
         }
-    }
+    })
 }
 
 /// Fetches committed offsets for a consumer to resume from, without retrying. Fails with UNSTABLE_OFFSET_COMMIT if an
@@ -67,12 +70,12 @@ async fn fetch_once(
 
 /// Fetches all of a group's offsets from its coordinator, without retrying. With `require_stable`, fails while an open
 /// transaction has pending offsets.
-pub async fn fetch_committed_from(
-    coordinator: &Connection,
-    group_id: &str,
+pub fn fetch_committed_from<'a>(
+    coordinator: &'a Connection,
+    group_id: &'a str,
     require_stable: bool,
-) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-    send(coordinator, group_id, &request(group_id, None, require_stable)).await
+) -> BoxFuture<'a, Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>> {
+    Box::pin(async move { send(coordinator, group_id, &request(group_id, None, require_stable)).await })
 }
 
 async fn send(

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use protocol::api::Request;
 use protocol::frame;
 use security::ClientSecurity;
@@ -73,8 +74,8 @@ impl Drop for Connection {
 impl Connection {
     /// Connects to `host:port` in plaintext and negotiates API versions. Fails if the peer does not speak the Kafka
     /// protocol.
-    pub async fn connect(address: &str, client_id: &str) -> Result<Connection, ClientError> {
-        Connection::connect_as(address, client_id, &ClientSecurity::plaintext()).await
+    pub fn connect<'a>(address: &'a str, client_id: &'a str) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async move { Connection::connect_as(address, client_id, &ClientSecurity::plaintext()).await })
     }
 
     /// Like [`Connection::connect`], with the TLS and SASL settings in `security`. The connection re-authenticates
@@ -82,26 +83,32 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Tls`] or [`ClientError::Login`] if either side fails to authenticate the other.
-    pub async fn connect_as(
-        address: &str,
-        client_id: &str,
-        security: &Arc<ClientSecurity>,
-    ) -> Result<Connection, ClientError> {
-        let socket = Socket::connect(address, security).await?;
-        let mut setup = ConnectionSetup::new(socket, address, client_id);
-        let versions = setup.negotiate().await?;
-        let lifetime = setup.authenticate(security, &versions).await?;
-        let (socket, next_correlation_id) = setup.into_socket();
-        let (read, stream) = socket.into_halves();
-        let pending = Arc::new(PendingRequests::new());
-        let reader = match read {
-            SocketReader::Plain(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
-            SocketReader::Tls(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
-        };
-        let writer = Writer { stream, next_correlation_id, session: lifetime.map(SaslSession::with_lifetime) };
-        let send_half =
-            SendHalf { address: address.into(), client_id: client_id.into(), writer: AsyncMutex::new(writer), pending };
-        Ok(Connection { send_half: Arc::new(send_half), versions, security: Arc::clone(security), reader })
+    pub fn connect_as<'a>(
+        address: &'a str,
+        client_id: &'a str,
+        security: &'a Arc<ClientSecurity>,
+    ) -> BoxFuture<'a, Result<Connection, ClientError>> {
+        Box::pin(async move {
+            let socket = Socket::connect(address, security).await?;
+            let mut setup = ConnectionSetup::new(socket, address, client_id);
+            let versions = setup.negotiate().await?;
+            let lifetime = setup.authenticate(security, &versions).await?;
+            let (socket, next_correlation_id) = setup.into_socket();
+            let (read, stream) = socket.into_halves();
+            let pending = Arc::new(PendingRequests::new());
+            let reader = match read {
+                SocketReader::Plain(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
+                SocketReader::Tls(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
+            };
+            let writer = Writer { stream, next_correlation_id, session: lifetime.map(SaslSession::with_lifetime) };
+            let send_half = SendHalf {
+                address: address.into(),
+                client_id: client_id.into(),
+                writer: AsyncMutex::new(writer),
+                pending,
+            };
+            Ok(Connection { send_half: Arc::new(send_half), versions, security: Arc::clone(security), reader })
+        })
     }
 
     /// The broker's address.

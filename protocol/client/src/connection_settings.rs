@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use security::ClientSecurity;
 
 use crate::{ClientError, Cluster};
@@ -20,8 +21,8 @@ impl Target {
     ///
     /// # Errors
     /// See [`Cluster::connect_as`].
-    pub async fn connect(&self, client_id: &str) -> Result<Cluster, ClientError> {
-        Cluster::connect_as(&self.bootstrap, client_id, Arc::clone(&self.security)).await
+    pub fn connect<'a>(&'a self, client_id: &'a str) -> BoxFuture<'a, Result<Cluster, ClientError>> {
+        Box::pin(async move { Cluster::connect_as(&self.bootstrap, client_id, Arc::clone(&self.security)).await })
     }
 }
 

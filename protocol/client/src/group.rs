@@ -2,6 +2,7 @@
 //!
 //! The member revokes all its partitions before every rebalance (eager rebalancing).
 
+use futures_util::future::BoxFuture;
 use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -116,46 +117,48 @@ impl GroupConsumer {
     }
 
     /// Like [`GroupConsumer::next`], but also reports rebalances. Revocation is reported before the member rejoins.
-    pub async fn next_event(&mut self, wait: Duration) -> Result<Option<GroupEvent>, ClientError> {
-        let deadline = Instant::now() + wait;
-        loop {
-            if let Some(heartbeat) = &self.heartbeat
-                && heartbeat.has_stopped()
-            {
-                return Ok(Some(GroupEvent::Revoked(self.revoke_partitions().await)));
-            }
-            if self.heartbeat.is_none() {
-                self.join_with_retries().await?;
-            }
-            let Some(heartbeat) = &self.heartbeat else { continue };
-            let mut stopped = heartbeat.stopped.clone();
-            if let Some(assigned) = self.unpositioned.clone() {
-                let is_positioned = tokio::select! {
+    pub fn next_event(&mut self, wait: Duration) -> BoxFuture<'_, Result<Option<GroupEvent>, ClientError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + wait;
+            loop {
+                if let Some(heartbeat) = &self.heartbeat
+                    && heartbeat.has_stopped()
+                {
+                    return Ok(Some(GroupEvent::Revoked(self.revoke_partitions().await)));
+                }
+                if self.heartbeat.is_none() {
+                    self.join_with_retries().await?;
+                }
+                let Some(heartbeat) = &self.heartbeat else { continue };
+                let mut stopped = heartbeat.stopped.clone();
+                if let Some(assigned) = self.unpositioned.clone() {
+                    let is_positioned = tokio::select! {
+                        biased;
+                        _ = stopped.wait_for(Option::is_some) => continue,
+                        is_positioned = self.resolve_positions(&assigned, deadline) => is_positioned,
+                    };
+                    match is_positioned {
+                        Ok(is_positioned) => return Ok(is_positioned.then_some(GroupEvent::Assigned(assigned))),
+                        // Resolving the start positions failed, perhaps because the assigned partitions no longer exist.
+                        // Rejoin for a new assignment.
+                        Err(failure) => {
+                            (self.heartbeat, self.unpositioned) = (None, None);
+                            self.retries.after(failure).await?;
+                            continue;
+                        }
+                    }
+                }
+                self.commit_if_due().await;
+                tokio::select! {
                     biased;
-                    _ = stopped.wait_for(Option::is_some) => continue,
-                    is_positioned = self.resolve_positions(&assigned, deadline) => is_positioned,
-                };
-                match is_positioned {
-                    Ok(is_positioned) => return Ok(is_positioned.then_some(GroupEvent::Assigned(assigned))),
-                    // Resolving the start positions failed, perhaps because the assigned partitions no longer exist.
-                    // Rejoin for a new assignment.
-                    Err(failure) => {
-                        (self.heartbeat, self.unpositioned) = (None, None);
-                        self.retries.after(failure).await?;
-                        continue;
+                    // Wake up if the heartbeat task stops or is dropped. The next loop iteration handles both cases.
+                    _ = stopped.wait_for(Option::is_some) => {}
+                    record = self.consumer.next(deadline.saturating_duration_since(Instant::now())) => {
+                        return Ok(record?.map(GroupEvent::Record));
                     }
                 }
             }
-            self.commit_if_due().await;
-            tokio::select! {
-                biased;
-                // Wake up if the heartbeat task stops or is dropped. The next loop iteration handles both cases.
-                _ = stopped.wait_for(Option::is_some) => {}
-                record = self.consumer.next(deadline.saturating_duration_since(Instant::now())) => {
-                    return Ok(record?.map(GroupEvent::Record));
-                }
-            }
-        }
+        })
     }
 
     /// Takes back the last record returned, which could not be processed, so that no commit passes it.

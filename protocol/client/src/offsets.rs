@@ -1,5 +1,6 @@
 //! Offset lookup with ListOffsets: earliest, latest or by timestamp.
 
+use futures_util::future::BoxFuture;
 use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,23 +32,25 @@ pub enum StartOffset {
 ///
 /// # Errors
 /// The first partition error, after retries.
-pub async fn list_offsets(
-    cluster: &Cluster,
-    partitions: &[TopicPartition],
+pub fn list_offsets<'a>(
+    cluster: &'a Cluster,
+    partitions: &'a [TopicPartition],
     start: StartOffset,
-) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let timestamp = match start {
-        StartOffset::At(offset) => return Ok(partitions.iter().cloned().map(|p| (p, offset)).collect_map()),
-        StartOffset::Earliest => EARLIEST,
-        StartOffset::Latest => LATEST,
-        StartOffset::Time(timestamp_ms) => timestamp_ms.max(0),
-    };
-    let mut found = at_timestamp(cluster, partitions, timestamp).await?;
-    let past_end: Vec<_> = found.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
-    if !past_end.is_empty() {
-        found.extend(at_timestamp(cluster, &past_end, LATEST).await?);
-    }
-    Ok(found)
+) -> BoxFuture<'a, Result<BTreeMap<TopicPartition, i64>, ClientError>> {
+    Box::pin(async move {
+        let timestamp = match start {
+            StartOffset::At(offset) => return Ok(partitions.iter().cloned().map(|p| (p, offset)).collect_map()),
+            StartOffset::Earliest => EARLIEST,
+            StartOffset::Latest => LATEST,
+            StartOffset::Time(timestamp_ms) => timestamp_ms.max(0),
+        };
+        let mut found = at_timestamp(cluster, partitions, timestamp).await?;
+        let past_end: Vec<_> = found.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
+        if !past_end.is_empty() {
+            found.extend(at_timestamp(cluster, &past_end, LATEST).await?);
+        }
+        Ok(found)
+    })
 }
 
 async fn at_timestamp(

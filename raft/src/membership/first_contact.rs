@@ -1,6 +1,7 @@
 //! The first step of `--join`: a node asks a known member for the cluster's controllers, and for an ID if it has none.
 //! A standalone node makes the same kind of contact to have a claim on its address confirmed.
 
+use futures_util::future::BoxFuture;
 use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -43,46 +44,51 @@ pub enum ContactError {
 ///
 /// # Errors
 /// See [`ContactError`].
-pub async fn contact_cluster(
+pub fn contact_cluster(
     config: QuorumConfig,
     multi_node: MultiNodeConfig,
     address: &MemberAddress,
     needs_node_id: bool,
-) -> Result<ClusterContact, ContactError> {
-    let node = outsider(config, multi_node)?;
-    let address = Address::from(address);
-    let info = match call(&node, CallTarget::Address(address.clone()), Request::NodeInfo).await? {
-        Reply::NodeInfo(info) if info.has_log => info,
-        _ => {
-            return Err(ContactError::Unavailable(
-                "the node is starting, or its cluster has not formed yet".to_owned(),
-            ));
-        }
-    };
-    node.connections.record_addresses(&info);
-    let voters = info.status.voters.iter().flatten().collect_set();
-    let voters = info.members.iter().filter(|(id, _)| voters.contains(id));
-    let mut addresses: BTreeSet<Address> =
-        voters.filter_map(|(_, voter)| node.connections.advertised(&voter.directory_id)).collect_set();
-    addresses.insert(address.clone());
-    let controllers = addresses.into_iter().map(|Address { host, port }| MemberAddress { node_id: None, host, port });
-    let node_id = match needs_node_id {
-        true => Some(allocate_node_id(&node, address).await?),
-        false => None,
-    };
-    Ok(ClusterContact { controllers: controllers.collect(), node_id })
+) -> BoxFuture<'_, Result<ClusterContact, ContactError>> {
+    Box::pin(async move {
+        let node = outsider(config, multi_node)?;
+        let address = Address::from(address);
+        let info = match call(&node, CallTarget::Address(address.clone()), Request::NodeInfo).await? {
+            Reply::NodeInfo(info) if info.has_log => info,
+            _ => {
+                return Err(ContactError::Unavailable(
+                    "the node is starting, or its cluster has not formed yet".to_owned(),
+                ));
+            }
+        };
+        node.connections.record_addresses(&info);
+        let voters = info.status.voters.iter().flatten().collect_set();
+        let voters = info.members.iter().filter(|(id, _)| voters.contains(id));
+        let mut addresses: BTreeSet<Address> =
+            voters.filter_map(|(_, voter)| node.connections.advertised(&voter.directory_id)).collect_set();
+        addresses.insert(address.clone());
+        let controllers =
+            addresses.into_iter().map(|Address { host, port }| MemberAddress { node_id: None, host, port });
+        let node_id = match needs_node_id {
+            true => Some(allocate_node_id(&node, address).await?),
+            false => None,
+        };
+        Ok(ClusterContact { controllers: controllers.collect(), node_id })
+    })
 }
 
 /// Whether the controller listener at `address` passes the handshake and confirms that its broker has answered `challenge`.
-pub async fn confirm_claim(
+pub fn confirm_claim(
     config: QuorumConfig,
     multi_node: MultiNodeConfig,
     address: &MemberAddress,
     challenge: Uuid,
-) -> bool {
-    let Ok(node) = outsider(QuorumConfig { cluster_id: None, ..config }, multi_node) else { return false };
-    let confirmed = call(&node, CallTarget::Address(address.into()), Request::ConfirmClaim(challenge.to_string()));
-    matches!(confirmed.await, Ok(Reply::Ack))
+) -> BoxFuture<'_, bool> {
+    Box::pin(async move {
+        let Ok(node) = outsider(QuorumConfig { cluster_id: None, ..config }, multi_node) else { return false };
+        let confirmed = call(&node, CallTarget::Address(address.into()), Request::ConfirmClaim(challenge.to_string()));
+        matches!(confirmed.await, Ok(Reply::Ack))
+    })
 }
 
 /// Returns a node that has this one's credentials, but no identity in any cluster.

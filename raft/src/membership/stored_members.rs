@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use openraft::StorageHelper;
 
 use crate::config::{METADATA_DIR, QuorumConfig};
@@ -30,31 +31,33 @@ pub struct StoredMembers {
 ///
 /// # Errors
 /// If the directory belongs to another node, is in use, or cannot be read.
-pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers>, RaftError> {
-    let own_id = config.node_id;
-    let open = |config: &QuorumConfig| match config.disk.list(&config.dir.join(METADATA_DIR)) {
-        Ok(_) => Directory::open(config).and_then(|directory| MetadataLog::open(config, &directory.dir)).map(Some),
-        Err(_) => Ok(None),
-    };
-    let Some(mut opened) = run_blocking(&Arc::new(config), open).await?.filter(MetadataLog::has_entries) else {
-        return Ok(None);
-    };
-    let state = StorageHelper::new(&mut opened.wal, &mut opened.state_machine)
-        .get_membership()
-        .await
-        .map_err(RaftError::not_started)?;
-    let membership = state.effective().membership();
-    let own = membership.nodes().filter(|(_, member)| member.node_id == own_id).last();
-    Ok(Some(StoredMembers {
-        is_dynamic: membership.nodes().any(|(_, member)| member.is_dynamic),
-        addresses: membership
-            .nodes()
-            .filter_map(|(_, member)| member.address.clone())
-            .map(|address| (address.host, address.port))
-            .collect(),
-        own_address: own.and_then(|(_, member)| member.address.clone()).map(|address| (address.host, address.port)),
-        voters: membership.voter_ids().map(node_id).collect(),
-        observers: membership.learner_ids().map(node_id).collect(),
-        is_standalone: membership.nodes().map(|(_, member)| member.address.is_none()).eq([true]),
-    }))
+pub fn stored_members(config: QuorumConfig) -> BoxFuture<'static, Result<Option<StoredMembers>, RaftError>> {
+    Box::pin(async move {
+        let own_id = config.node_id;
+        let open = |config: &QuorumConfig| match config.disk.list(&config.dir.join(METADATA_DIR)) {
+            Ok(_) => Directory::open(config).and_then(|directory| MetadataLog::open(config, &directory.dir)).map(Some),
+            Err(_) => Ok(None),
+        };
+        let Some(mut opened) = run_blocking(&Arc::new(config), open).await?.filter(MetadataLog::has_entries) else {
+            return Ok(None);
+        };
+        let state = StorageHelper::new(&mut opened.wal, &mut opened.state_machine)
+            .get_membership()
+            .await
+            .map_err(RaftError::not_started)?;
+        let membership = state.effective().membership();
+        let own = membership.nodes().filter(|(_, member)| member.node_id == own_id).last();
+        Ok(Some(StoredMembers {
+            is_dynamic: membership.nodes().any(|(_, member)| member.is_dynamic),
+            addresses: membership
+                .nodes()
+                .filter_map(|(_, member)| member.address.clone())
+                .map(|address| (address.host, address.port))
+                .collect(),
+            own_address: own.and_then(|(_, member)| member.address.clone()).map(|address| (address.host, address.port)),
+            voters: membership.voter_ids().map(node_id).collect(),
+            observers: membership.learner_ids().map(node_id).collect(),
+            is_standalone: membership.nodes().map(|(_, member)| member.address.is_none()).eq([true]),
+        }))
+    })
 }

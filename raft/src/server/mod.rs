@@ -9,6 +9,7 @@ mod listener;
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -69,14 +70,16 @@ pub(crate) fn start_tasks(node: &Arc<Node>, handles: RaftHandles, stop: &watch::
 ///
 /// # Errors
 /// If the data directory cannot be read, or the sockets cannot be used.
-pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<(), RaftError> {
-    let config = Arc::new(config);
-    let identity = run_blocking(&config, data_dir::read_identity).await?;
-    let (_stop, stopped) = watch::channel(false);
-    let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
-    // A standalone node has no other members, so no peer is exempt from proving the cluster secret.
-    node.me.secret_rollout.load(NodeIds::new());
-    node.me.recovery_guard.confirm();
-    node.membership_due.notified().await;
-    Ok(())
+pub fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) -> BoxFuture<'static, Result<(), RaftError>> {
+    Box::pin(async move {
+        let config = Arc::new(config);
+        let identity = run_blocking(&config, data_dir::read_identity).await?;
+        let (_stop, stopped) = watch::channel(false);
+        let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
+        // A standalone node has no other members, so no peer is exempt from proving the cluster secret.
+        node.me.secret_rollout.load(NodeIds::new());
+        node.me.recovery_guard.confirm();
+        node.membership_due.notified().await;
+        Ok(())
+    })
 }

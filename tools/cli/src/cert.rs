@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use security::{CertificateAuthority, Secret};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::local_broker_config::BrokerSettingsLoader;
 use toolkit::small_file::read_text;

@@ -5,12 +5,12 @@ use client::{ClientError, Cluster};
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::metadata::MetadataRequest;
 use serde::Serialize;
-
 use toolkit::admin::quorum::Node;
 use toolkit::error::Outcome;
-use crate::health::{Membership, partition_risks};
 use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, print_as};
+
+use crate::health::{Membership, partition_risks};
 
 #[derive(Serialize)]
 struct ClusterDescription {

@@ -1,17 +1,17 @@
 //! Shell completion. The scripts are generated from the command line's declaration, and ask `ottla` for the names of topics and
 //! groups.
 
-use ordered::OrderBy;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgMatches;
 use clap_complete::Shell;
 use client::{ClientError, Target};
-
-use crate::arguments::{BOOTSTRAP_VARIABLE, command_definition};
+use ordered::OrderBy;
 use toolkit::admin::partial_queries;
 use toolkit::connection_settings::{self, CONFIG_VARIABLE};
+
+use crate::arguments::{BOOTSTRAP_VARIABLE, command_definition};
 
 /// The first argument with which the scripts call `ottla`. The command line so far follows it.
 pub(crate) const NAMES_COMMAND: &str = "__complete-names";

@@ -4,7 +4,6 @@ use clap::{Args, Subcommand};
 use client::Cluster;
 use serde::Serialize;
 use serde_json::json;
-
 use toolkit::admin::configs::{self, Change, ResourceType, source};
 use toolkit::error::Outcome;
 use toolkit::table::Table;

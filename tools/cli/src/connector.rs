@@ -13,7 +13,6 @@ use security::{ClientTls, TlsSettings};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::properties::Properties;
 use toolkit::table::Table;

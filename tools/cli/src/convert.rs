@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use config_files::strimzi::{self, SettingCheck};
 use security::escape;
-
-use crate::declaration_files;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_result};
+
+use crate::declaration_files;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConvertCommand {

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use config_files::Source;
-
 use toolkit::error::Failure;
 
 /// The maximum size of a file, or of all the files in a directory. Declaring ten thousand topics takes about a quarter

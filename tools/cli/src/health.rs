@@ -1,18 +1,17 @@
 //! Queries cluster health: which nodes are down and for how long, and which partitions are at risk. `ottla cluster`,
 //! `ottla doctor` and the console share the diagnostics in [`client::health`].
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::health::{self, ProblemGroup, Voter};
 use client::{ClientError, Connection, TopicPartition};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 use tokio::time::timeout;
-
 use toolkit::admin::configs::BROKER_RESOURCE_TYPE;
 use toolkit::admin::{quorum, reassignments};
 

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use client::health::size;
 use kafka_import::{Removal, Report};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_as, print_stderr};
 

@@ -1,14 +1,13 @@
 //! `ottla log`: inspects a partition's segment files offline.
 
-use ordered::OrderBy;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use client::{TopicPartition, to_fetched};
+use ordered::OrderBy;
 use protocol::records::{Batch, BatchError, Record, RecordSet};
 use serde_json::{Value, json};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 use toolkit::terminal_output::{Format, OutputArgs};

@@ -5,9 +5,9 @@
 
 use clap::builder::ValueRange;
 use clap::{Arg, ArgAction, Command};
+use kafka_tools::{Arity, Flag, KAFKA_TOOLS, KafkaTool, Runner};
 
 use crate::arguments;
-use kafka_tools::{Arity, Flag, KAFKA_TOOLS, KafkaTool, Runner};
 
 /// Returns the listing for the native subcommands and the Kafka-compatible tools.
 pub fn interface_lines() -> Vec<String> {

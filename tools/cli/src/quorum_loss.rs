@@ -5,7 +5,6 @@ use std::time::Duration;
 use client::{ClientError, Cluster, Target};
 use protocol::ErrorCode;
 use tokio::time::{Instant, sleep, timeout};
-
 use toolkit::CLIENT_ID;
 use toolkit::admin::quorum::{is_metadata_stale, lacks_controller};
 use toolkit::error::{Failure, Outcome};

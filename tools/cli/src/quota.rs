@@ -6,7 +6,6 @@ use clap::{Args, Subcommand};
 use client::Cluster;
 use serde::Serialize;
 use serde_json::json;
-
 use toolkit::admin::quotas::{self, EntityComponent, EntityQuotas};
 use toolkit::error::Outcome;
 use toolkit::table::Table;

@@ -7,7 +7,6 @@ use clap::Args;
 use kafka_import::real_dir;
 use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
 use serde::Serialize;
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, commas, print_as};

@@ -7,7 +7,6 @@ use clap::builder::PossibleValuesParser;
 use client::Target;
 use client_snippets::{ClientAuthn, ConnectionSettings};
 use security::Mechanism;
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::properties::Properties;
 use toolkit::small_file::read_text;

@@ -1,9 +1,9 @@
 //! Users that the broker's configuration defines (`OTTLA_USERS`), as opposed to SCRAM credentials stored in the cluster.
 
 use client::Cluster;
-
 use toolkit::admin::nodes;
 use toolkit::error::Failure;
+
 use crate::health::broker_settings;
 
 /// A read-only broker config that lists the user names, separated by semicolons.

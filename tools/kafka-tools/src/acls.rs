@@ -1,20 +1,20 @@
 //! `kafka-acls`: adds, removes and lists ACLs.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::stdin;
 
 use client::Connection;
-
-use super::errors::exception;
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, cluster_endpoint, joined};
+use ordered::CollectOrdered;
 use toolkit::admin::acls::{
     self, AccessControlEntry, AclBinding, AclFilter, CLUSTER_NAME, Operation, Pattern, Permission, Resource,
     ResourcePattern, WILDCARD,
 };
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::errors::exception;
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, cluster_endpoint, joined};
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -1,19 +1,19 @@
 //! `kafka-broker-api-versions`: lists the API versions that each broker supports.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use client::ClientError;
+use ordered::CollectOrdered;
 use protocol::messages::api_name;
 use protocol::messages::api_versions::ApiVersionsResponse;
 use protocol::messages::describe_cluster::DescribeClusterBroker;
-
-use super::flags::{Flag, ParsedArgs};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect_without_retries};
 use toolkit::admin::nodes;
 use toolkit::error::Outcome;
 use toolkit::terminal_output::print_text;
+
+use super::flags::{Flag, ParsedArgs};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect_without_retries};
 
 pub(crate) const FLAGS: &[Flag] = &[BOOTSTRAP_SERVER, COMMAND_CONFIG];
 

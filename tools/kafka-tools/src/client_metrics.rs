@@ -1,14 +1,14 @@
 //! `kafka-client-metrics`: manages client metrics subscriptions (KIP-714).
 
 use client::Cluster;
+use toolkit::admin::configs::{self, Change, ResourceType};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::print_text;
 
 use super::errors::message;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::storage::random_uuid;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
-use toolkit::admin::configs::{self, Change, ResourceType};
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -3,15 +3,15 @@
 use client::ClientError;
 use ordered::OrderBy;
 use protocol::messages::describe_cluster::DescribeClusterBroker;
-
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::table::spaced;
-use super::{BOOTSTRAP_CONTROLLER, broker_api_versions, cluster_endpoint, subcommand, to_java_failure};
 use toolkit::admin::endpoint::Endpoint;
 use toolkit::admin::nodes;
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Column;
 use toolkit::terminal_output::print_text;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::table::spaced;
+use super::{BOOTSTRAP_CONTROLLER, broker_api_versions, cluster_endpoint, subcommand, to_java_failure};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to").with_aliases(&["b"]),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use client::ClientError;
 use tokio::time::{Instant, sleep};
-
 use toolkit::properties::Properties;
 
 /// The default of Kafka's `default.api.timeout.ms`.

@@ -1,20 +1,20 @@
 //! `kafka-console-consumer` and its schema-aware variants from Confluent.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::Duration;
 
 use client::{FetchedRecord, GroupProtocol, Isolation};
-
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::formatter::Formatter;
-use super::{BOOTSTRAP_SERVER, connect_with, iso8601};
+use ordered::CollectOrdered;
 use record_io::consume::{self, ReadArgs, ReadSettings};
 use toolkit::error::{Failure, Outcome};
 use toolkit::properties::Properties;
 use toolkit::terminal_output::print_text;
 use toolkit::topic_pattern::TopicPattern;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::formatter::Formatter;
+use super::{BOOTSTRAP_SERVER, connect_with, iso8601};
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -5,14 +5,14 @@ use std::io::IsTerminal;
 use bytes::Bytes;
 use client::Acks;
 use protocol::records::Codec;
+use record_io::produce::{Line, ProduceSettings, produce_stdin, split};
+use record_io::schema::Encoder;
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
 
 use super::flags::{Flag, ParsedArgs, java_only, switch, value};
 use super::schema_reader::SchemaReader;
 use super::{BOOTSTRAP_SERVER, connect_with};
-use toolkit::error::{Failure, Outcome};
-use record_io::produce::{Line, ProduceSettings, produce_stdin, split};
-use toolkit::properties::Properties;
-use record_io::schema::Encoder;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -3,14 +3,14 @@
 use std::io::{ErrorKind, Write};
 
 use client::{AcknowledgeType, AcquiredRecord};
+use record_io::consume::{ReadArgs, share};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::print_text;
 
 use super::console_consumer::client_properties;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::formatter::Formatter;
 use super::{BOOTSTRAP_SERVER, connect_with};
-use record_io::consume::{ReadArgs, share};
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::print_text;
 
 /// The default group ID and client ID.
 const DEFAULT_ID: &str = "console-share-consumer";

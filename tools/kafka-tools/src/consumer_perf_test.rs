@@ -3,19 +3,19 @@
 use std::time::{Duration, Instant};
 
 use client::{Consumer, GroupConfig, GroupConsumer, StartOffset};
+use record_io::consume::leave;
+use toolkit::admin::topics;
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::terminal_output::print_text;
+use toolkit::topic_pattern::TopicPattern;
 
 use super::BOOTSTRAP_SERVER;
 use super::connect_with;
 use super::console_consumer::group_protocol;
 use super::date_format::DateFormat;
 use super::flags::{Flag, ParsedArgs, java_only, switch, value};
-use toolkit::admin::topics;
-use toolkit::clock::now_ms;
-use record_io::consume::leave;
-use toolkit::error::{Failure, Outcome};
-use toolkit::properties::Properties;
-use toolkit::terminal_output::print_text;
-use toolkit::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use client::Target;
 use tokio::time::{Instant, sleep};
-
-use super::flags::{Flag, ParsedArgs, value};
-use super::security_settings;
 use toolkit::admin::nodes;
 use toolkit::error::{Failure, Outcome};
 use toolkit::properties::Properties;
+
+use super::flags::{Flag, ParsedArgs, value};
+use super::security_settings;
 
 /// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(200);

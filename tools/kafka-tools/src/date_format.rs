@@ -1,7 +1,6 @@
 //! Formats timestamps in UTC using the numeric subset of Java's SimpleDateFormat patterns.
 
 use chrono::{DateTime, Datelike};
-
 use toolkit::error::Failure;
 
 /// The maximum repeat count of a pattern letter, far above the digit count of any field.

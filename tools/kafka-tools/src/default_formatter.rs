@@ -6,7 +6,6 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use client::FetchedRecord;
 use protocol::records::TimestampType;
-
 use toolkit::error::Failure;
 use toolkit::properties::Properties;
 

@@ -2,13 +2,13 @@
 
 use client::Connection;
 use security::base64;
+use toolkit::admin::tokens::{self, Principal, Token};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::print_text;
 
 use super::date_format::DateFormat;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, joined, parse_principal, require_one_action};
-use toolkit::admin::tokens::{self, Principal, Token};
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use client::TopicPartition;
 use serde::Deserialize;
+use toolkit::admin::delete_records;
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::print_text;
 
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
-use toolkit::admin::delete_records;
-use toolkit::error::{Failure, Outcome};
 use crate::json_key_check;
-use toolkit::small_file::read_text;
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -7,15 +7,15 @@ use client::{Acks, Cluster, Consumer, OutgoingRecord, Producer, StartOffset, Top
 use protocol::ErrorCode;
 use protocol::messages::create_topics::CreatableTopic;
 use protocol::records::Codec;
-
-use super::flags::{Flag, ParsedArgs, value};
-use super::{BOOTSTRAP_SERVER, connect_with};
 use toolkit::admin::topics;
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::properties::Properties;
 use toolkit::terminal_output::print_text;
 use toolkit::value_parsers::acks;
+
+use super::flags::{Flag, ParsedArgs, value};
+use super::{BOOTSTRAP_SERVER, connect_with};
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -2,7 +2,6 @@
 
 use client::ClientError;
 use protocol::ErrorCode;
-
 use toolkit::error::Failure;
 
 /// Formats a failure for standard error. The message comes before any hint, because scripts match the start of the

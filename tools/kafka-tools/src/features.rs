@@ -1,14 +1,15 @@
 //! `kafka-features`: describes and changes feature levels.
 
-use ordered::OrderBy;
 use std::fmt::Write;
+
+use ordered::OrderBy;
+use toolkit::admin::features::{self, UpgradeType};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::print_text;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::release_features::{self, FEATURES, HIGHEST_KNOWN_LEVEL, METADATA_VERSION};
 use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
-use toolkit::admin::features::{self, UpgradeType};
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

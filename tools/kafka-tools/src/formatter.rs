@@ -5,12 +5,12 @@ use std::io::{self, Write};
 use client::{AcquiredRecord, FetchedRecord};
 use protocol::records::TimestampType;
 use record_view::{Coordinator, DecodedRecord};
+use toolkit::error::Failure;
+use toolkit::properties::Properties;
 
 use super::default_formatter::RecordFormat;
 use super::flags::ParsedArgs;
 use super::schema_formatter::SchemaFormat;
-use toolkit::error::Failure;
-use toolkit::properties::Properties;
 
 /// The current and former Java packages of the formatter classes.
 const PACKAGES: [&str; 9] = [

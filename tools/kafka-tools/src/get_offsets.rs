@@ -1,13 +1,9 @@
 //! `kafka-get-offsets`: prints the earliest, latest or timestamp-based offsets of partitions.
 
-use ordered::OrderBy;
 use std::fmt::Write;
 
 use client::TopicPartition;
-
-use super::errors::exception;
-use super::flags::{Flag, ParsedArgs, java_split, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
+use ordered::OrderBy;
 use toolkit::admin::offsets::{
     EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP,
 };
@@ -15,6 +11,10 @@ use toolkit::admin::{offsets, topics};
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
 use toolkit::topic_pattern::TopicPattern;
+
+use super::errors::exception;
+use super::flags::{Flag, ParsedArgs, java_split, switch, value};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -1,15 +1,15 @@
 //! `kafka-groups`: lists groups of every type.
 
 use protocol::messages::list_groups::ListedGroup;
+use toolkit::admin::groups;
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Column;
+use toolkit::terminal_output::print_text;
 
 use super::consumer_groups::capitalize;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::table::spaced;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
-use toolkit::admin::groups;
-use toolkit::error::{Failure, Outcome};
-use toolkit::table::Column;
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -1,7 +1,6 @@
 //! Parses ISO 8601 timestamps and durations.
 
 use config_files::parse_duration_ms;
-
 use toolkit::clock::{now_ms, parse_timestamp_ms};
 use toolkit::error::Failure;
 

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-
 use toolkit::error::{Failure, Outcome};
 
 /// Checks for unknown keys in a document of the form `{"version": 1, "<list>": [{<item_keys>}]}`. Invalid JSON and

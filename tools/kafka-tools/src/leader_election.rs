@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use client::TopicPartition;
 use protocol::ErrorCode;
 use serde::Deserialize;
+use toolkit::admin::elections::{self, ElectionType};
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::print_text;
 
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{connect, joined};
-use toolkit::admin::elections::{self, ElectionType};
-use toolkit::error::{Failure, Outcome};
 use crate::json_key_check;
-use toolkit::small_file::read_text;
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

@@ -7,7 +7,6 @@
 #[macro_use]
 extern crate toolkit;
 
-mod json_key_check;
 mod acls;
 mod broker_api_versions;
 mod client_metrics;
@@ -33,6 +32,7 @@ mod formatter;
 mod get_offsets;
 mod groups;
 mod iso8601;
+mod json_key_check;
 mod leader_election;
 mod log_dirs;
 mod metadata_quorum;
@@ -66,18 +66,18 @@ use std::sync::Arc;
 use client::{ClientError, Cluster, Target};
 use protocol::ErrorCode;
 use security::ClientSecurity;
-
-use self::connect_retry::ConnectRetry;
-pub use self::flags::{Arity, Flag};
-use self::flags::{ParsedArgs, switch, value};
-pub use self::tool_table::KAFKA_TOOLS;
+pub use server_start::{StartsBroker, is_broker};
 use toolkit::admin::endpoint::Endpoint;
 use toolkit::admin::tokens::Principal;
 use toolkit::connection_settings::CONFIG_VARIABLE;
 use toolkit::error::{Failure, Outcome};
 use toolkit::local_broker_config::BrokerSettingsLoader;
 use toolkit::properties::Properties;
-pub use server_start::{StartsBroker, is_broker};
+
+use self::connect_retry::ConnectRetry;
+pub use self::flags::{Arity, Flag};
+use self::flags::{ParsedArgs, switch, value};
+pub use self::tool_table::KAFKA_TOOLS;
 
 /// The Apache Kafka release that these tools are compatible with.
 const KAFKA_VERSION: &str = "4.4.0";
@@ -211,7 +211,10 @@ fn run_tool(call: &KafkaToolCall, settings: BrokerSettingsLoader, starts_broker:
         return toolkit::terminal_output::print_text(&format!("{name}: {purpose}\n\n{}", flags::format_help(&flags)));
     }
     if parsed.has("version") {
-        return toolkit::terminal_output::print_text(&format!("{KAFKA_VERSION} (Ottla {})\n", env!("CARGO_PKG_VERSION")));
+        return toolkit::terminal_output::print_text(&format!(
+            "{KAFKA_VERSION} (Ottla {})\n",
+            env!("CARGO_PKG_VERSION")
+        ));
     }
     match &call.tool.runner {
         Runner::Online(run) => {

@@ -2,12 +2,12 @@
 
 use ordered::OrderBy;
 use serde::Serialize;
-
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{COMMAND_CONFIG, connect};
 use toolkit::admin::nodes;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{commas, print_text};
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{COMMAND_CONFIG, connect};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

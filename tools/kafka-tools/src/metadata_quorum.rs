@@ -1,14 +1,14 @@
 //! `kafka-metadata-quorum`: describes the metadata quorum, and adds or removes its voters.
 
 use protocol::Uuid;
-
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::table::tabbed;
-use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, quorum_voters, subcommand, to_java_failure};
 use toolkit::admin::quorum::{self, QuorumInfo, ReplicaState};
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::table::tabbed;
+use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, quorum_voters, subcommand, to_java_failure};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
@@ -130,9 +130,10 @@ async fn format_replication(parsed: &ParsedArgs) -> Result<String, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use toolkit::admin::quorum::{Node, PartitionData};
     use protocol::messages::describe_quorum::Listener;
+    use toolkit::admin::quorum::{Node, PartitionData};
+
+    use super::*;
 
     #[test]
     fn members_include_directory_id_and_endpoints_when_known() {

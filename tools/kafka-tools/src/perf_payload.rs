@@ -3,10 +3,10 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
-
-use super::flags::ParsedArgs;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::flags::ParsedArgs;
 
 /// The maximum record size.
 const RECORD_MAX_BYTES: usize = 64 << 20;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, TransactionalProducer};
 use protocol::records::Codec;
 use tokio::time::Instant;
-
-use super::flags::ParsedArgs;
 use toolkit::clock::now_ms;
 use toolkit::error::Failure;
 use toolkit::properties::Properties;
+
+use super::flags::ParsedArgs;
 
 const DEFAULT_TRANSACTION_DURATION_MS: u64 = 3000;
 const DEFAULT_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use client::{OutgoingRecord, partition_for_key};
 use tokio::time::{Instant, sleep_until};
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::terminal_output::print_text;
 
 use super::connect_with;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::perf_latency::LatencyHistogram;
 use super::perf_payload::{Keys, Payload, print_warmup_notice, warmup};
 use super::perf_producer::PerfProducer;
-use toolkit::clock::now_ms;
-use toolkit::error::{Failure, Outcome};
-use toolkit::properties::Properties;
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("topic", "name", "Topic to produce to"),

@@ -4,13 +4,13 @@ use client::ClientError;
 use protocol::Uuid;
 use protocol::messages::add_raft_voter::Listener;
 use protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
-
-use super::flags::ParsedArgs;
-use super::{cluster_endpoint, to_java_failure};
 use toolkit::admin::nodes;
 use toolkit::error::{Failure, Outcome};
 use toolkit::properties::Properties;
 use toolkit::terminal_output::print_text;
+
+use super::flags::ParsedArgs;
+use super::{cluster_endpoint, to_java_failure};
 
 const TIMEOUT_MS: i32 = 30_000;
 

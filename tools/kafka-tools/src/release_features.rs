@@ -1,9 +1,10 @@
 //! The feature levels of Apache Kafka releases, for the `version-mapping` and `feature-dependencies` subcommands of
 //! `kafka-features` and `kafka-storage`.
 
-use super::flags::ParsedArgs;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::flags::ParsedArgs;
 
 pub(super) const METADATA_VERSION: &str = "metadata.version";
 /// The level of the first entry in [`METADATA_VERSIONS`].

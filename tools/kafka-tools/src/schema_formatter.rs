@@ -5,12 +5,12 @@ use std::io::{self, Write};
 
 use bytes::Bytes;
 use client::FetchedRecord;
+use record_io::schema::{Decoder, Part, RegistryClient};
+use toolkit::error::Failure;
+use toolkit::properties::Properties;
 
 use super::default_formatter::RecordFormat;
 use super::flags::ParsedArgs;
-use toolkit::error::Failure;
-use toolkit::properties::Properties;
-use record_io::schema::{Decoder, Part, RegistryClient};
 
 /// A formatter that decodes records using a Schema Registry.
 pub(crate) struct SchemaFormat {

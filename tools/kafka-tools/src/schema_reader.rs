@@ -1,13 +1,13 @@
 //! Confluent's message readers, which encode JSON input lines with a schema.
 
+use record_io::schema::Encoder;
 use schemas::SchemaKind;
+use toolkit::error::Failure;
+use toolkit::properties::Properties;
+use toolkit::small_file;
 
 use super::flags::ParsedArgs;
 use super::schema_formatter::registry;
-use toolkit::error::Failure;
-use toolkit::properties::Properties;
-use record_io::schema::Encoder;
-use toolkit::small_file;
 
 /// Encodes the keys and values of JSON input lines with their schemas.
 pub(super) struct SchemaReader {

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
-
-use super::flags::{Flag, ParsedArgs, switch, value};
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("override", "key=value", "Override a property in the file; can be repeated"),

@@ -1,21 +1,21 @@
 //! `kafka-share-consumer-perf-test`: measures the throughput of a share group.
 
-use ordered::OrderBy;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use client::{AcknowledgeType, ClientError, ShareConsumer};
+use ordered::OrderBy;
 use tokio::task::JoinSet;
+use toolkit::clock::now_ms;
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::terminal_output::print_text;
 
 use super::consumer_perf_test::record_count;
 use super::date_format::DateFormat;
 use super::flags::{Flag, ParsedArgs, java_only, switch, value};
 use super::{BOOTSTRAP_SERVER, connect_with};
-use toolkit::clock::now_ms;
-use toolkit::error::{Failure, Outcome};
-use toolkit::properties::Properties;
-use toolkit::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -1,10 +1,10 @@
 //! `kafka-topics`: creates, lists, describes, alters and deletes topics.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use client::{ClientError, Cluster, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::messages::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use protocol::messages::describe_configs::DescribeConfigsResult;
 use protocol::messages::describe_topic_partitions::{
@@ -12,15 +12,15 @@ use protocol::messages::describe_topic_partitions::{
 };
 use protocol::messages::list_partition_reassignments::OngoingPartitionReassignment;
 use protocol::{ErrorCode, Uuid};
-
-use super::errors::message;
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use toolkit::admin::topics::{BROKER_DEFAULT, TopicListing};
 use toolkit::admin::{configs, nodes, reassignments, topics};
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{commas, print_text};
 use toolkit::topic_pattern::TopicPattern;
+
+use super::errors::message;
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 
 type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassignment>;
 

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{Assignor, FetchedRecord, GroupConfig, GroupConsumer, GroupEvent, StartOffset, TopicPartition};
+use record_io::consume::leave;
 use serde::Serialize;
+use toolkit::error::{Failure, Outcome};
+use toolkit::interrupts::Interrupts;
+use toolkit::properties::Properties;
 
 use super::console_consumer::group_protocol;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with};
-use record_io::consume::leave;
-use toolkit::error::{Failure, Outcome};
-use toolkit::interrupts::Interrupts;
-use toolkit::properties::Properties;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

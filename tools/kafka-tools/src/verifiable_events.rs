@@ -3,11 +3,11 @@
 use std::str::FromStr;
 
 use serde::Serialize;
-
-use super::flags::ParsedArgs;
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::flags::ParsedArgs;
 
 #[derive(Serialize)]
 struct EventLine<'a, T: Serialize> {

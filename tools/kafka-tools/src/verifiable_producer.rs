@@ -8,14 +8,14 @@ use client::{Acks, ClientError, Cluster, ProduceAck, Producer, partition_for_key
 use protocol::records::{BatchBuilder, Codec};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
-
-use super::flags::{Flag, ParsedArgs, value};
-use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
-use super::{BOOTSTRAP_SERVER, connect_with, errors};
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::interrupts::Interrupts;
 use toolkit::properties::Properties;
+
+use super::flags::{Flag, ParsedArgs, value};
+use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
+use super::{BOOTSTRAP_SERVER, connect_with, errors};
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -5,17 +5,18 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use client::{Acks, ClientError, Cluster, OutgoingRecord, Producer, Retries, partition_for_key};
+use futures_util::future::LocalBoxFuture;
 use protocol::ErrorCode;
 use protocol::records::Codec;
-
 use toolkit::admin::configs;
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_result, print_text};
+use toolkit::value_parsers::{acks, codec, key_value};
+
 use crate::record_json;
 use crate::schema::{Encoder, RegistryArgs, RegistryClient};
 use crate::stdin;
-use toolkit::terminal_output::{OutputArgs, print_result, print_text};
-use toolkit::value_parsers::{acks, codec, key_value};
 
 #[derive(Debug, Args)]
 pub struct ProduceArgs {
@@ -90,60 +91,66 @@ pub struct Line {
 pub type LineParser<'a> = &'a dyn Fn(Bytes, usize) -> Result<Line, Failure>;
 
 /// Runs `ottla produce`.
-pub async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<RegistryClient>) -> Outcome {
-    let is_json = args.input == InputFormat::Json;
-    if is_json && args.key_separator.is_some() || !is_json && args.keep_partition {
-        return Err(Failure::Usage(
-            "--key-separator needs --input text, and --keep-partition needs --input json".into(),
-        ));
-    }
-    let encoder = match (&args.schema, registry) {
-        (None, _) => None,
-        (Some(schema), Some(registry)) => Some(Encoder::find(&registry.required(), &args.topic, schema)?),
-        (Some(_), None) => {
-            return Err(Failure::Input(
-                "--schema requires a Schema Registry, but the registry is set to none; set --registry URL".into(),
+pub fn run<'a>(
+    cluster: &'a Cluster,
+    args: &'a ProduceArgs,
+    registry: Option<RegistryClient>,
+) -> LocalBoxFuture<'a, Outcome> {
+    Box::pin(async move {
+        let is_json = args.input == InputFormat::Json;
+        if is_json && args.key_separator.is_some() || !is_json && args.keep_partition {
+            return Err(Failure::Usage(
+                "--key-separator needs --input text, and --keep-partition needs --input json".into(),
             ));
         }
-    };
-    let settings = ProduceSettings {
-        topic: &args.topic,
-        acks: args.acks,
-        compression: args.compression,
-        partition: args.partition,
-        idempotent: args.idempotent,
-        skips_oversized: false,
-        prompt: None,
-    };
-    let header = |text: &String| {
-        let (name, value) = text.split_once('=').unwrap_or((text, ""));
-        (name.to_owned(), Some(Bytes::copy_from_slice(value.as_bytes())))
-    };
-    let headers: Vec<_> = args.headers.iter().map(header).collect();
-    create_if_missing(cluster, &args.topic).await?;
-    let expired_before_ms = if is_json { expired_before_ms(cluster, &args.topic).await? } else { None };
-    let read = |line: Bytes, number| {
-        let mut record = parse_line(args, encoder.as_ref(), line, number)?;
-        if args.keep_partition && record.partition.is_none() {
-            return Err(Failure::Input(format!("line {number} names no partition")));
-        }
-        if record.timestamp_ms.is_some_and(|ms| Some(ms) < expired_before_ms) {
-            return Err(Failure::Input(format!(
-                "line {number} is older than the topic's retention.ms, and would expire at once; raise that, or remove \
+        let encoder = match (&args.schema, registry) {
+            (None, _) => None,
+            (Some(schema), Some(registry)) => Some(Encoder::find(&registry.required(), &args.topic, schema)?),
+            (Some(_), None) => {
+                return Err(Failure::Input(
+                    "--schema requires a Schema Registry, but the registry is set to none; set --registry URL".into(),
+                ));
+            }
+        };
+        let settings = ProduceSettings {
+            topic: &args.topic,
+            acks: args.acks,
+            compression: args.compression,
+            partition: args.partition,
+            idempotent: args.idempotent,
+            skips_oversized: false,
+            prompt: None,
+        };
+        let header = |text: &String| {
+            let (name, value) = text.split_once('=').unwrap_or((text, ""));
+            (name.to_owned(), Some(Bytes::copy_from_slice(value.as_bytes())))
+        };
+        let headers: Vec<_> = args.headers.iter().map(header).collect();
+        create_if_missing(cluster, &args.topic).await?;
+        let expired_before_ms = if is_json { expired_before_ms(cluster, &args.topic).await? } else { None };
+        let read = |line: Bytes, number| {
+            let mut record = parse_line(args, encoder.as_ref(), line, number)?;
+            if args.keep_partition && record.partition.is_none() {
+                return Err(Failure::Input(format!("line {number} names no partition")));
+            }
+            if record.timestamp_ms.is_some_and(|ms| Some(ms) < expired_before_ms) {
+                return Err(Failure::Input(format!(
+                    "line {number} is older than the topic's retention.ms, and would expire at once; raise that, or remove \
                  timestamp_ms"
-            )));
-        }
-        record.headers.extend_from_slice(&headers);
-        Ok(Line { partition: record.partition.filter(|_| args.keep_partition), ..record })
-    };
-    let read = |line, number| {
-        read(line, number).map_err(|failure| match number {
-            1 => failure,
-            _ => Failure::Input(format!("{failure}\n  the lines before it were produced")),
-        })
-    };
-    let records = produce_stdin(cluster, &settings, &read).await?;
-    print_result(args.output, &serde_json::json!({ "topic": args.topic, "records": records }), "")
+                )));
+            }
+            record.headers.extend_from_slice(&headers);
+            Ok(Line { partition: record.partition.filter(|_| args.keep_partition), ..record })
+        };
+        let read = |line, number| {
+            read(line, number).map_err(|failure| match number {
+                1 => failure,
+                _ => Failure::Input(format!("{failure}\n  the lines before it were produced")),
+            })
+        };
+        let records = produce_stdin(cluster, &settings, &read).await?;
+        print_result(args.output, &serde_json::json!({ "topic": args.topic, "records": records }), "")
+    })
 }
 
 fn parse_line(args: &ProduceArgs, encoder: Option<&Encoder>, line: Bytes, number: usize) -> Result<Line, Failure> {
@@ -190,46 +197,49 @@ async fn expired_before_ms(cluster: &Cluster, topic: &str) -> Result<Option<i64>
 }
 
 /// Produces every line of standard input, and returns their number.
-pub async fn produce_stdin(
-    cluster: &Cluster,
-    settings: &ProduceSettings<'_>,
-    read: LineParser<'_>,
-) -> Result<usize, Failure> {
-    let topic = cluster.topic_or_create(settings.topic).await?;
-    let mut producer = if settings.idempotent {
-        Producer::idempotent(cluster, settings.compression).await?
-    } else {
-        Producer::new(cluster, settings.acks, settings.compression)
-    };
-    if let Some(partition) = settings.partition
-        && !topic.partitions.iter().any(|known| known.index == partition)
-    {
-        let subject = format!("{}-{partition}", topic.name);
-        ClientError::check(subject, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
-    }
-    let mut partitioner = Partitioner::new(topic.partition_count());
-    let mut lines_before = 0;
-    let mut input = stdin::line_chunks();
-    print_text(settings.prompt.unwrap_or_default())?;
-    while let Some(chunk) = input.recv().await {
-        let chunk = chunk?;
-        let count = chunk.len();
-        let (by_partition, outcome) = partitioner.assign(settings.partition, read, chunk, lines_before);
-        let slices: Vec<_> = by_partition.iter().map(|(partition, records)| (*partition, records.as_slice())).collect();
-        // The lines before an invalid line are still produced.
-        match producer.send_all(settings.topic, &slices).await {
-            Err(error) if settings.skips_oversized && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
-                for error in std::iter::once(error).chain(producer.drain_rejections()) {
-                    eprintln!("Error when sending message to topic {}: {}", settings.topic, error.kafka_message());
-                }
-            }
-            sent => drop(sent?),
+pub fn produce_stdin<'a>(
+    cluster: &'a Cluster,
+    settings: &'a ProduceSettings<'a>,
+    read: LineParser<'a>,
+) -> LocalBoxFuture<'a, Result<usize, Failure>> {
+    Box::pin(async move {
+        let topic = cluster.topic_or_create(settings.topic).await?;
+        let mut producer = if settings.idempotent {
+            Producer::idempotent(cluster, settings.compression).await?
+        } else {
+            Producer::new(cluster, settings.acks, settings.compression)
+        };
+        if let Some(partition) = settings.partition
+            && !topic.partitions.iter().any(|known| known.index == partition)
+        {
+            let subject = format!("{}-{partition}", topic.name);
+            ClientError::check(subject, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
         }
-        outcome?;
-        lines_before += count;
+        let mut partitioner = Partitioner::new(topic.partition_count());
+        let mut lines_before = 0;
+        let mut input = stdin::line_chunks();
         print_text(settings.prompt.unwrap_or_default())?;
-    }
-    Ok(lines_before)
+        while let Some(chunk) = input.recv().await {
+            let chunk = chunk?;
+            let count = chunk.len();
+            let (by_partition, outcome) = partitioner.assign(settings.partition, read, chunk, lines_before);
+            let slices: Vec<_> =
+                by_partition.iter().map(|(partition, records)| (*partition, records.as_slice())).collect();
+            // The lines before an invalid line are still produced.
+            match producer.send_all(settings.topic, &slices).await {
+                Err(error) if settings.skips_oversized && error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
+                    for error in std::iter::once(error).chain(producer.drain_rejections()) {
+                        eprintln!("Error when sending message to topic {}: {}", settings.topic, error.kafka_message());
+                    }
+                }
+                sent => drop(sent?),
+            }
+            outcome?;
+            lines_before += count;
+            print_text(settings.prompt.unwrap_or_default())?;
+        }
+        Ok(lines_before)
+    })
 }
 
 /// Assigns records to partitions by key hash, with a sticky partition for records without a key.

@@ -10,19 +10,20 @@ use client::{
     ClientError, Cluster, Consumer, FetchedRecord, Isolation, OutgoingRecord, Producer, StartOffset, TopicPartition,
     list_offsets,
 };
+use futures_util::future::LocalBoxFuture;
 use protocol::ErrorCode;
 use protocol::records::Codec;
 use record_view::Filter;
 use schemas::LogicalScope;
 use serde::Serialize;
-
-use crate::consume::filter_input;
-use crate::schema::{Decoder, RegistryArgs};
 use toolkit::admin::configs;
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_as};
 use toolkit::value_parsers::{codec, timestamp_ms};
+
+use crate::consume::filter_input;
+use crate::schema::{Decoder, RegistryArgs};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -71,36 +72,38 @@ struct Report {
     complete: bool,
 }
 
-pub async fn run(cluster: &Cluster, args: &ReplayArgs, decoder: Decoder) -> Outcome {
-    let mut replay = Replay {
-        cluster,
-        args,
-        decoder,
-        producer: if args.dry_run { None } else { Some(Producer::idempotent(cluster, args.compression).await?) },
-        committed: Cursor::new(cluster, Isolation::ReadCommitted),
-        uncommitted: Cursor::new(cluster, Isolation::ReadUncommitted),
-        may_be_compacted: BTreeMap::new(),
-        pending: BTreeMap::new(),
-        pending_bytes: 0,
-        report: Report { dry_run: args.dry_run, ..Report::default() },
-    };
-    let outcome = replay.read_queue().await;
-    let report = Report { complete: outcome.is_ok(), ..replay.report };
-    if report.complete || !report.replayed.is_empty() {
-        let verb = if args.dry_run { "would replay" } else { "replayed" };
-        let line = |(topic, count): (&String, &usize)| {
-            format!("{verb} {count} record{} to {topic}\n", if *count == 1 { "" } else { "s" })
+pub fn run<'a>(cluster: &'a Cluster, args: &'a ReplayArgs, decoder: Decoder) -> LocalBoxFuture<'a, Outcome> {
+    Box::pin(async move {
+        let mut replay = Replay {
+            cluster,
+            args,
+            decoder,
+            producer: if args.dry_run { None } else { Some(Producer::idempotent(cluster, args.compression).await?) },
+            committed: Cursor::new(cluster, Isolation::ReadCommitted),
+            uncommitted: Cursor::new(cluster, Isolation::ReadUncommitted),
+            may_be_compacted: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            pending_bytes: 0,
+            report: Report { dry_run: args.dry_run, ..Report::default() },
         };
-        print_as(args.output, &report, |report| match report.replayed.is_empty() {
-            true => format!("{verb} no records\n"),
-            false => report.replayed.iter().map(line).collect(),
-        })?;
-    }
-    outcome?;
-    match report.skipped {
-        0 => Ok(()),
-        count => Err(Failure::Input(format!("skipped {count} of the dead-letter records"))),
-    }
+        let outcome = replay.read_queue().await;
+        let report = Report { complete: outcome.is_ok(), ..replay.report };
+        if report.complete || !report.replayed.is_empty() {
+            let verb = if args.dry_run { "would replay" } else { "replayed" };
+            let line = |(topic, count): (&String, &usize)| {
+                format!("{verb} {count} record{} to {topic}\n", if *count == 1 { "" } else { "s" })
+            };
+            print_as(args.output, &report, |report| match report.replayed.is_empty() {
+                true => format!("{verb} no records\n"),
+                false => report.replayed.iter().map(line).collect(),
+            })?;
+        }
+        outcome?;
+        match report.skipped {
+            0 => Ok(()),
+            count => Err(Failure::Input(format!("skipped {count} of the dead-letter records"))),
+        }
+    })
 }
 
 struct Replay<'a> {

@@ -1,7 +1,8 @@
 //! Named profiles: client properties files in the user's configuration directory.
 
-use ordered::OrderBy;
 use std::path::PathBuf;
+
+use ordered::OrderBy;
 
 use crate::error::Failure;
 use crate::properties::Properties;

@@ -1,11 +1,11 @@
 //! Kafka client properties, from properties files and `key=value` arguments.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use config_files::providers::Providers;
+use ordered::CollectOrdered;
 use security::ClientSecurity;
 
 use crate::error::Failure;

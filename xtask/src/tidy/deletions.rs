@@ -3,7 +3,17 @@
 use super::rust_source::RustSource;
 
 /// The crates that store users' data.
-const CHECKED: [&str; 9] = ["storage/src/", "storage/kafka-import/src/", "storage/backup/archive/src/", "raft/src/", "broker/", "tools/cli/src/", "tools/kafka-tools/src/", "tools/record-io/src/", "tools/toolkit/src/"];
+const CHECKED: [&str; 9] = [
+    "storage/src/",
+    "storage/kafka-import/src/",
+    "storage/backup/archive/src/",
+    "raft/src/",
+    "broker/",
+    "tools/cli/src/",
+    "tools/kafka-tools/src/",
+    "tools/record-io/src/",
+    "tools/toolkit/src/",
+];
 /// Compiled only for tests, which a file's own text does not show.
 const TEST_CODE: [&str; 2] = ["broker/partition/src/fixture.rs", "raft/src/power_loss/"];
 

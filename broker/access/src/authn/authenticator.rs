@@ -4,16 +4,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::Listener;
+use foundation::clock::Clock;
+use foundation::instruments::ListenerTraffic;
+use foundation::principal::Principal;
 use security::{CertificateInfo, ServerTls};
 use tracing::info;
 
 use super::certificates::ListenerCertificates;
 use super::credential_lookup::ListenerAccounts;
 use super::failure_tracker::{FailureOutcome, FailureTracker};
-use foundation::clock::Clock;
-use config::Listener;
-use foundation::instruments::ListenerTraffic;
-use foundation::principal::Principal;
 
 /// A listener's authenticator. Without TLS and SASL, it admits every client.
 pub struct Authenticator {

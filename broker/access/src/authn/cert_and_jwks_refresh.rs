@@ -4,6 +4,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use partition::Partitions;
 use state::cluster::Image;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -12,7 +14,6 @@ use tokio::time::sleep;
 
 use super::Authenticators;
 use super::jwks_cache::JwksCache;
-use partition::Partitions;
 
 /// The interval between checks of the certificate files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -23,18 +24,20 @@ const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks for new certificates periodically, on SIGHUP and when the cluster metadata (`images`) changes, and refreshes
 /// the JWKS when it is due. Runs until `stop` changes.
-pub async fn run_refresh(
+pub fn run_refresh(
     authenticators: Arc<Authenticators>,
     partitions: Arc<Partitions>,
     images: watch::Receiver<Arc<Image>>,
     stop: watch::Receiver<bool>,
-) {
-    for jwks in jwks_caches(&authenticators) {
-        tokio::spawn(refresh_jwks(jwks, stop.clone()));
-    }
-    if !authenticators.certificates.is_empty() {
-        refresh_certificates(authenticators, partitions, images, stop).await;
-    }
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        for jwks in jwks_caches(&authenticators) {
+            tokio::spawn(refresh_jwks(jwks, stop.clone()));
+        }
+        if !authenticators.certificates.is_empty() {
+            refresh_certificates(authenticators, partitions, images, stop).await;
+        }
+    })
 }
 
 async fn refresh_certificates(
@@ -71,10 +74,12 @@ async fn next_signal(signals: &mut Option<Signal>) {
 
 /// Fetches every listener's JWKS, so that the first clients are not rejected for lack of keys. A failed fetch is
 /// retried later.
-pub async fn fetch_jwks(authenticators: &Authenticators) {
-    for jwks in jwks_caches(authenticators) {
-        jwks.refresh_if_due().await;
-    }
+pub fn fetch_jwks(authenticators: &Authenticators) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        for jwks in jwks_caches(authenticators) {
+            jwks.refresh_if_due().await;
+        }
+    })
 }
 
 fn jwks_caches(authenticators: &Authenticators) -> Vec<Arc<JwksCache>> {

@@ -7,12 +7,11 @@
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
+use config::Listener;
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
 use security::{ServerTls, TlsSettings};
 use tracing::{info, warn};
-
-use foundation::clock::wall_ms;
-use config::Listener;
-use foundation::mutex::lock;
 
 /// How long before a certificate expires a warning is logged, in seconds.
 const EXPIRY_WARNING_SECONDS: i64 = 7 * 24 * 3600;

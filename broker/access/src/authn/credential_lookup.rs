@@ -1,10 +1,15 @@
 //! Credential lookup for SASL: configured accounts, SCRAM credentials and delegation tokens in the cluster metadata,
 //! and OAuth tokens.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use config::{BrokerConfig, SaslSettings};
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
+use foundation::principal::{BROKER, Principal};
+use ordered::CollectOrdered;
+use partition::Partitions;
 use security::{
     BearerIdentity, DelegationTokenCredential, HmacAlgorithm, Mechanism, PasswordCheck, ScramCredential, ScramDecoys,
     ScramParameters, Secret, base64,
@@ -12,11 +17,6 @@ use security::{
 use state::cluster::{Image, ScramCredentials, StoredScramCredential};
 
 use super::jwks_cache::JwksCache;
-use config::{BrokerConfig, SaslSettings};
-use foundation::clock::wall_ms;
-use foundation::mutex::lock;
-use foundation::principal::{BROKER, Principal};
-use partition::Partitions;
 
 const USER_PREFIX: &str = "User:";
 /// The mechanism with which brokers authenticate using the cluster secret. See `broker/cluster/src/peer_credentials.rs`.

@@ -21,9 +21,7 @@ static PERMITS: LazyLock<Semaphore> =
 ///
 /// # Errors
 /// If `work` panics or the runtime shuts down.
-pub async fn run_limited<T: Send + 'static>(
-    work: impl Future<Output = T> + Send + 'static,
-) -> Result<T, JoinError> {
+pub async fn run_limited<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Result<T, JoinError> {
     run_with_permits(&PERMITS, work).await
 }
 

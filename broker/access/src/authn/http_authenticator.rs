@@ -10,15 +10,16 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use config::SaslSettings;
+use foundation::mutex::lock;
+use foundation::principal::Principal;
+use futures_util::future::BoxFuture;
 use security::{HmacAlgorithm, Mechanism, SaslStep, Secret, ServerExchange, base64};
 use state::cluster::ScramCredentials;
 
 use super::authenticator::Authenticator;
 use super::credential_lookup::{CommonAccounts, ListenerAccounts};
 use super::crypto_pool::run_limited;
-use config::SaslSettings;
-use foundation::mutex::lock;
-use foundation::principal::Principal;
 
 /// The maximum number of cached credentials. The oldest are evicted.
 const MAX_CACHED: usize = 64;
@@ -120,47 +121,49 @@ impl HttpAuthenticator {
     ///
     /// # Errors
     /// Authentication failed. The error value is how long to wait before sending the response.
-    pub async fn authenticate(
-        &self,
+    pub fn authenticate<'a>(
+        &'a self,
         peer: SocketAddr,
-        authorization: &str,
+        authorization: &'a str,
         source: RequestSource,
-    ) -> Result<Principal, Duration> {
-        let HttpAccounts { passwords, tokens } = self.accounts(source);
-        let (mechanism, message, accounts) = match HttpCredentials::parse(authorization) {
-            Some(HttpCredentials::Password(message)) => (Mechanism::Plain, message, Arc::clone(passwords)),
-            Some(HttpCredentials::Token(token)) => {
-                tokens.await_signing_key(&token).await;
-                (Mechanism::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01\x01").into(), Arc::clone(tokens))
+    ) -> BoxFuture<'a, Result<Principal, Duration>> {
+        Box::pin(async move {
+            let HttpAccounts { passwords, tokens } = self.accounts(source);
+            let (mechanism, message, accounts) = match HttpCredentials::parse(authorization) {
+                Some(HttpCredentials::Password(message)) => (Mechanism::Plain, message, Arc::clone(passwords)),
+                Some(HttpCredentials::Token(token)) => {
+                    tokens.await_signing_key(&token).await;
+                    (Mechanism::OAuthBearer, format!("n,,\x01auth=Bearer {token}\x01\x01").into(), Arc::clone(tokens))
+                }
+                None => return Err(self.reject(peer, "the client sent neither Basic credentials nor a bearer token")),
+            };
+            // Run the same SASL exchange as the Kafka listeners do, so that HTTP cannot accept a principal that they
+            // reject.
+            let checked = run_limited(async move {
+                let mut exchange = ServerExchange::new(mechanism);
+                let mut step = exchange.next(&message, &*accounts);
+                if matches!(step, SaslStep::Challenge(_)) {
+                    // OAUTHBEARER reports a failure only after the client has acknowledged the error challenge.
+                    step = exchange.next(b"\x01", &*accounts);
+                }
+                match step {
+                    SaslStep::Done { user, .. } => Ok(user),
+                    SaslStep::Failed { reason, .. } => Err(reason),
+                    SaslStep::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
+                }
+            });
+            // An error from `await` means that the verification panicked. The panic hook has already logged the details.
+            let checked =
+                checked.await.unwrap_or_else(|_| Err("internal error while verifying the credentials".to_owned()));
+            let user = checked.map_err(|reason| self.reject(peer, &reason))?;
+            self.authenticator.count_success();
+            let principal = passwords.principal(mechanism, &user, false);
+            // Tokens are not cached, because they expire and are cheap to verify.
+            if mechanism == Mechanism::Plain {
+                self.add_to_cache(authorization, source, &principal);
             }
-            None => return Err(self.reject(peer, "the client sent neither Basic credentials nor a bearer token")),
-        };
-        // Run the same SASL exchange as the Kafka listeners do, so that HTTP cannot accept a principal that they
-        // reject.
-        let checked = run_limited(async move {
-            let mut exchange = ServerExchange::new(mechanism);
-            let mut step = exchange.next(&message, &*accounts);
-            if matches!(step, SaslStep::Challenge(_)) {
-                // OAUTHBEARER reports a failure only after the client has acknowledged the error challenge.
-                step = exchange.next(b"\x01", &*accounts);
-            }
-            match step {
-                SaslStep::Done { user, .. } => Ok(user),
-                SaslStep::Failed { reason, .. } => Err(reason),
-                SaslStep::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
-            }
-        });
-        // An error from `await` means that the verification panicked. The panic hook has already logged the details.
-        let checked =
-            checked.await.unwrap_or_else(|_| Err("internal error while verifying the credentials".to_owned()));
-        let user = checked.map_err(|reason| self.reject(peer, &reason))?;
-        self.authenticator.count_success();
-        let principal = passwords.principal(mechanism, &user, false);
-        // Tokens are not cached, because they expire and are cheap to verify.
-        if mechanism == Mechanism::Plain {
-            self.add_to_cache(authorization, source, &principal);
-        }
-        Ok(principal)
+            Ok(principal)
+        })
     }
 
     /// Counts and logs a failed authentication. Returns the delay before the response may be sent.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::clock::wall_ms;
 use security::{BearerSettings, BearerVerifier};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -10,7 +11,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tracing::warn;
 
 use super::crypto_pool::run_limited;
-use foundation::clock::wall_ms;
 
 /// The minimum interval between refreshes caused by a token with an unknown key, because any client can send such a
 /// token.

@@ -15,22 +15,19 @@ mod sasl_session;
 
 use std::sync::Arc;
 
-use security::TlsSettings;
-use tokio::sync::watch;
-
-use credential_lookup::{CommonAccounts, ListenerAccounts};
-use failure_tracker::FailureTracker;
-
-use config::{BrokerConfig, Listener};
-use foundation::instruments::ListenerTraffic;
-use partition::Partitions;
-
 pub use authenticator::{Authenticator, principal_by_certificate};
 pub use cert_and_jwks_refresh::{fetch_jwks, run_refresh};
 pub use certificates::ListenerCertificates;
+use config::{BrokerConfig, Listener};
+use credential_lookup::{CommonAccounts, ListenerAccounts};
 pub use crypto_pool::run_limited;
+use failure_tracker::FailureTracker;
+use foundation::instruments::ListenerTraffic;
 pub use http_authenticator::{HttpAuthenticator, RequestSource};
+use partition::Partitions;
 pub use sasl_session::{HandshakeOutcome, SaslReply, SaslSession, SessionValidity};
+use security::TlsSettings;
+use tokio::sync::watch;
 
 /// The authenticators and certificates of all listeners.
 pub struct Authenticators {
@@ -95,10 +92,7 @@ impl Authenticators {
 
     /// Creates an authenticator for each listener in the broker configuration, which is read from `partitions`. TLS
     /// listeners use the already loaded `certificates`.
-    pub fn new(
-        certificates: Vec<Arc<ListenerCertificates>>,
-        partitions: &Arc<Partitions>,
-    ) -> Arc<Authenticators> {
+    pub fn new(certificates: Vec<Arc<ListenerCertificates>>, partitions: &Arc<Partitions>) -> Arc<Authenticators> {
         let config = Arc::clone(&partitions.config());
         let common = Arc::new(CommonAccounts::new(partitions, &config));
         let failures: Arc<FailureTracker> = Arc::default();
@@ -133,11 +127,7 @@ impl Authenticators {
 
     /// Creates the authenticator of a controller listener, and refreshes its JWKS until `stop` changes. It has no
     /// certificates, because the `raft` crate performs that listener's TLS handshakes.
-    pub fn for_controller_listener(
-        &self,
-        listener: Listener,
-        stop: &watch::Receiver<bool>,
-    ) -> Arc<Authenticator> {
+    pub fn for_controller_listener(&self, listener: Listener, stop: &watch::Receiver<bool>) -> Arc<Authenticator> {
         let sasl = listener.security.sasl.as_ref();
         let accounts = sasl.map(|settings| Arc::new(ListenerAccounts::new(&self.common, settings)));
         if let Some(jwks) = accounts.as_ref().and_then(|accounts| accounts.bearer.clone()) {

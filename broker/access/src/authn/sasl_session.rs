@@ -10,13 +10,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use foundation::mutex::lock;
+use foundation::principal::Principal;
+use futures_util::future::BoxFuture;
 use security::{Mechanism, SaslStep, ServerExchange, bearer_token};
 
 use super::authenticator::Authenticator;
 use super::credential_lookup::ListenerAccounts;
 use super::crypto_pool::run_limited;
-use foundation::mutex::lock;
-use foundation::principal::Principal;
 
 /// From this SaslHandshake version on, SASL messages are wrapped in Kafka requests.
 const FIRST_FRAMED_VERSION: i16 = 1;
@@ -223,42 +224,45 @@ impl SaslSession {
 
     /// Processes the client's next SASL message. `supports_reauth` is whether the response can carry the session
     /// lifetime.
-    pub async fn authenticate(&self, message: Bytes, supports_reauth: bool) -> SaslReply {
-        let (mechanism, mut exchange) = match std::mem::take(&mut *lock(&self.exchange_state)) {
-            ExchangeState::None => return SaslReply::IllegalState,
-            ExchangeState::PendingFailure(client_message) => {
-                return self.failure_reply(client_message.clone(), &client_message);
-            }
-            ExchangeState::InProgress(mechanism, exchange) => (mechanism, exchange),
-        };
-        if mechanism == Mechanism::OAuthBearer
-            && let Some(token) = bearer_token(&message)
-        {
-            self.accounts.await_signing_key(token).await;
-        }
-        let accounts = Arc::clone(&self.accounts);
-        let stepped = run_limited(async move {
-            let step = exchange.next(&message, &*accounts);
-            (exchange, step)
-        });
-        match stepped.await {
-            Ok((exchange, SaslStep::Challenge(challenge))) => {
-                *lock(&self.exchange_state) = ExchangeState::InProgress(mechanism, exchange);
-                SaslReply::Challenge(challenge)
-            }
-            Ok((_, SaslStep::Done { response, user, is_token_authenticated: by_token, expires_unix_ms })) => {
-                let principal = self.accounts.principal(mechanism, &user, by_token);
-                match self.establish(mechanism, principal, expires_unix_ms, supports_reauth) {
-                    Ok((principal, lifetime_ms)) => SaslReply::Authenticated { response, principal, lifetime_ms },
-                    Err(client_message) => self.failure_reply(client_message.clone(), &client_message),
+    pub fn authenticate(&self, message: Bytes, supports_reauth: bool) -> BoxFuture<'_, SaslReply> {
+        Box::pin(async move {
+            let (mechanism, mut exchange) = match std::mem::take(&mut *lock(&self.exchange_state)) {
+                ExchangeState::None => return SaslReply::IllegalState,
+                ExchangeState::PendingFailure(client_message) => {
+                    return self.failure_reply(client_message.clone(), &client_message);
                 }
+                ExchangeState::InProgress(mechanism, exchange) => (mechanism, exchange),
+            };
+            if mechanism == Mechanism::OAuthBearer
+                && let Some(token) = bearer_token(&message)
+            {
+                self.accounts.await_signing_key(token).await;
             }
-            Ok((_, SaslStep::Failed { client_message, reason })) => self.failure_reply(client_message, &reason),
-            // The panic hook has already reported any panic.
-            Err(_) => {
-                self.failure_reply("Authentication failed".to_owned(), "internal error while verifying the credentials")
+            let accounts = Arc::clone(&self.accounts);
+            let stepped = run_limited(async move {
+                let step = exchange.next(&message, &*accounts);
+                (exchange, step)
+            });
+            match stepped.await {
+                Ok((exchange, SaslStep::Challenge(challenge))) => {
+                    *lock(&self.exchange_state) = ExchangeState::InProgress(mechanism, exchange);
+                    SaslReply::Challenge(challenge)
+                }
+                Ok((_, SaslStep::Done { response, user, is_token_authenticated: by_token, expires_unix_ms })) => {
+                    let principal = self.accounts.principal(mechanism, &user, by_token);
+                    match self.establish(mechanism, principal, expires_unix_ms, supports_reauth) {
+                        Ok((principal, lifetime_ms)) => SaslReply::Authenticated { response, principal, lifetime_ms },
+                        Err(client_message) => self.failure_reply(client_message.clone(), &client_message),
+                    }
+                }
+                Ok((_, SaslStep::Failed { client_message, reason })) => self.failure_reply(client_message, &reason),
+                // The panic hook has already reported any panic.
+                Err(_) => self.failure_reply(
+                    "Authentication failed".to_owned(),
+                    "internal error while verifying the credentials",
+                ),
             }
-        }
+        })
     }
 
     /// Starts or renews the session after a successful exchange. Returns the principal and the session lifetime in

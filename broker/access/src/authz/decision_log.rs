@@ -6,6 +6,7 @@ use std::fmt::{self, Display};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use foundation::mutex::lock;
 use protocol::messages::api_name;
 use security::escape::{self, ShellOption, ShellWord};
 use state::acl::{Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
@@ -13,7 +14,6 @@ use state::cluster::AclBinding;
 use tracing::{Level, debug, enabled, info};
 
 use super::{AclSnapshot, Caller, HTTP_API_KEY};
-use foundation::mutex::lock;
 
 /// The log target. `logging/` maps Kafka's logger name, `kafka.authorizer.logger`, to it.
 const LOGGER: &str = "kafka::authorizer";
@@ -283,12 +283,12 @@ impl Display for AclFlags<'_> {
 mod tests {
     use std::net::IpAddr;
 
+    use config::AuthorizerConfig;
+    use foundation::principal::Principal;
     use state::authorizer::Authorizer;
     use state::cluster::{Command, Image};
 
     use super::*;
-    use config::AuthorizerConfig;
-    use foundation::principal::Principal;
 
     fn rules(acls: Vec<AclBinding>) -> AclSnapshot {
         let (mut image, config) = (Image::default(), AuthorizerConfig::default());

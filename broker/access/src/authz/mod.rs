@@ -10,15 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
+use config::AuthorizerConfig;
+pub use decision_log::Verdict;
+use decision_log::{Decision, DecisionLog};
+use foundation::principal::Principal;
 use state::acl::{Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 use state::authorizer::Authorizer;
 use state::cluster::{AclBinding, Image};
-
-use config::AuthorizerConfig;
-use foundation::principal::Principal;
-
-pub use decision_log::Verdict;
-use decision_log::{Decision, DecisionLog};
 
 /// The operations that are always allowed for brokers.
 const BROKER_OPERATIONS: u16 = Operation::ClusterAction.bit() | Operation::Describe.bit();
@@ -114,12 +112,7 @@ impl AccessControl {
 
     /// Returns whether the caller may perform the operation on any resource of a type. For example, a
     /// non-transactional producer may get a producer id if it may write to some topic.
-    pub fn authorize_by_resource_type(
-        &self,
-        caller: Caller<'_>,
-        operation: Operation,
-        kind: ResourceType,
-    ) -> bool {
+    pub fn authorize_by_resource_type(&self, caller: Caller<'_>, operation: Operation, kind: ResourceType) -> bool {
         let acls = self.acls.load();
         let Some(acls) = &*acls else { return true };
         let principal = caller.principal.as_str();

@@ -4,9 +4,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use dashmap::DashMap;
-
 use config::BrokerConfig;
+use dashmap::DashMap;
 
 /// Open connection counts, in total and per IP address.
 #[derive(Default)]

@@ -23,21 +23,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use state::cluster::Image;
-
 use config::{QuotaWindows, SampleWindows};
-use foundation::mutex::lock;
-
 pub use connections::ConnectionLimiter;
 pub use controller_mutations::MutationQuota;
+use foundation::mutex::lock;
+use limits::QuotaLimits;
 pub use limits::{QUOTA_TYPES, QuotaClient, QuotaKey, QuotaType};
 pub use mute::Mute;
 pub use replication::ReplicationQuota;
 pub use request_accounting::QuotaAccount;
-pub use throttle::{CpuMeter, RequestThrottle};
-
-use limits::QuotaLimits;
 use sensors::{Sensor, Sensors};
+use state::cluster::Image;
+pub use throttle::{CpuMeter, RequestThrottle};
 use window::TokenBucket;
 
 /// The quota decision for a fetch response.

@@ -2,9 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::time::Instant;
-
 use foundation::clock::Clock;
+use tokio::time::Instant;
 
 /// The mute deadline of one connection.
 #[derive(Default)]

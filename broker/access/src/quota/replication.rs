@@ -6,9 +6,10 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::window::TokenBucket;
 use config::SampleWindows;
 use foundation::mutex::lock;
+
+use super::window::TokenBucket;
 
 const BURST: SampleWindows = SampleWindows { samples: 1, window_ms: 1000 };
 /// Traffic above the limit is repaid for at most this long. In-sync replicas count against the quota but are never

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use foundation::clock::Clock;
+
 use super::limits::{QuotaClient, QuotaType};
 use super::{FetchQuotaDecision, Mute, Quotas};
-use foundation::clock::Clock;
 
 /// The client to charge for a request, and the connection to mute when it exceeds its quota.
 #[derive(Clone)]

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::hash::Hash;
 
-use super::window::{Rate, TokenBucket};
 use config::SampleWindows;
+
+use super::window::{Rate, TokenBucket};
 
 /// The maximum number of sensors (usage records of one quota entity each) per quota type.
 const SENSORS_MAX: usize = 10_000;

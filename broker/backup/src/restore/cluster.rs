@@ -2,7 +2,6 @@
 //!
 //! Every broker runs these steps. The metadata commands are conditional, so each takes effect once.
 
-use ordered::CollectOrdered;
 use std::time::Duration;
 
 use archive::{
@@ -10,6 +9,12 @@ use archive::{
 };
 use bucket::ErrorKind;
 use client::health::size;
+use cluster::new_id;
+use config::{BackupConfig, BrokerConfig};
+use foundation::clock::wall_ms;
+use futures_util::future::BoxFuture;
+use ordered::CollectOrdered;
+use partition::remote::{Activity, RemoteStorage};
 use state::cluster::{BackupChange, ClusterRestore, ConfigResource, Image, MetadataVersion, Record, TopicRestore};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
@@ -20,10 +25,6 @@ use super::retention::RetentionGuard;
 use crate::error::BackupError;
 use crate::peers::active_brokers;
 use crate::service::Backup;
-use cluster::new_id;
-use config::{BackupConfig, BrokerConfig};
-use foundation::clock::wall_ms;
-use partition::remote::{Activity, RemoteStorage};
 
 /// How many partitions and other records one command imports.
 const IMPORT_BATCH_SIZE: usize = 1000;
@@ -38,29 +39,37 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// A message with the remedy.
-pub async fn restored_cluster_id(remote: &RemoteStorage, config: &BackupConfig) -> Result<String, String> {
-    let find = async || {
-        let archive = source(remote);
-        let catalog = archive.catalog().await?;
-        let selected = catalog.select(config.restore_time_ms.unwrap_or(LATEST), config.restore_generation.as_deref());
-        // This node may be replacing one of a cluster that was restored long ago, from a point that has expired.
-        let key = selected.or_else(|error| catalog.newest().ok_or(error))?;
-        archive.point(&key.to_string()).await
-    };
-    let started = Instant::now();
-    loop {
-        match find().await {
-            Err(ArchiveError::Bucket(error))
-                if error.kind == ErrorKind::Unavailable && started.elapsed() < STARTUP_PATIENCE =>
-            {
-                warn!(%error, "cannot read the backup; retrying");
-                sleep(RETRY_BACKOFF).await;
-            }
-            found => {
-                return found.map(|point| point.cluster_id).map_err(|error| failure(remote, &unreadable_point(error)));
+pub fn restored_cluster_id<'a>(
+    remote: &'a RemoteStorage,
+    config: &'a BackupConfig,
+) -> BoxFuture<'a, Result<String, String>> {
+    Box::pin(async move {
+        let find = async || {
+            let archive = source(remote);
+            let catalog = archive.catalog().await?;
+            let selected =
+                catalog.select(config.restore_time_ms.unwrap_or(LATEST), config.restore_generation.as_deref());
+            // This node may be replacing one of a cluster that was restored long ago, from a point that has expired.
+            let key = selected.or_else(|error| catalog.newest().ok_or(error))?;
+            archive.point(&key.to_string()).await
+        };
+        let started = Instant::now();
+        loop {
+            match find().await {
+                Err(ArchiveError::Bucket(error))
+                    if error.kind == ErrorKind::Unavailable && started.elapsed() < STARTUP_PATIENCE =>
+                {
+                    warn!(%error, "cannot read the backup; retrying");
+                    sleep(RETRY_BACKOFF).await;
+                }
+                found => {
+                    return found
+                        .map(|point| point.cluster_id)
+                        .map_err(|error| failure(remote, &unreadable_point(error)));
+                }
             }
         }
-    }
+    })
 }
 
 /// The backup to restore from.

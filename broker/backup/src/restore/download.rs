@@ -1,15 +1,20 @@
 //! Downloads this broker's replicas of the topics that are being restored.
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use archive::{Archive, BlockStream, Coverage, PartitionPoint};
+use cluster::Cluster;
+use foundation::disk_pool::{self, WriterClass};
 use futures_util::{StreamExt, stream};
+use ordered::OrderBy;
+use partition::Partition;
+use partition::remote::Activity;
 use protocol::Uuid;
 use protocol::records::is_mirrored_epoch;
+use replication::send_reports;
 use state::cluster::{BackupChange, Loss, PartitionId, ReplicaFinding, ReplicaReport};
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
@@ -17,11 +22,6 @@ use tracing::{debug, error, warn};
 use super::plan::topic_rows;
 use crate::error::BackupError;
 use crate::service::Backup;
-use cluster::Cluster;
-use foundation::disk_pool::{self, WriterClass};
-use partition::Partition;
-use partition::remote::Activity;
-use replication::send_reports;
 
 const CONCURRENT_PARTITIONS: usize = 4;
 const RETRY_BACKOFF: Duration = Duration::from_secs(3);

@@ -3,17 +3,16 @@
 //! The original's defaults may have come from its files, so a restore point saves them, and a restored topic gets those
 //! that keep more as its own settings. Records that have outlived even that retention are held for a day.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use archive::{Archive, ArchiveError, ExtentCursor, PartitionPoint, RestorePoint, format_time};
-use futures_util::{StreamExt, TryStreamExt, stream};
-use state::cluster::{NewTopic, OFFSETS_TOPIC, is_internal};
-use tracing::{info, warn};
-
 use config::BrokerConfig;
 use foundation::clock::stamp_ms;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use ordered::CollectOrdered;
 use partition::Partitions;
+use state::cluster::{NewTopic, OFFSETS_TOPIC, is_internal};
+use tracing::{info, warn};
 
 const POLICY_KEY: &str = "cleanup.policy";
 /// The topic settings for which a lower value removes more. A negative value is unlimited.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use archive::{ArchiveError, Coverage, PartitionPoint, PointKey, format_time};
+use cluster::new_id;
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use protocol::ErrorCode;
 use state::cluster::{
@@ -13,7 +15,6 @@ use tracing::info;
 use super::plan::{saved_topics, topic_rows};
 use super::retention::RetentionGuard;
 use crate::service::Backup;
-use cluster::new_id;
 
 /// How many restore points are read at once in the search for a topic.
 const CONCURRENT_POINTS: usize = 16;
@@ -30,61 +31,64 @@ impl Backup {
     ///
     /// # Errors
     /// If the new name is invalid or in use, no restore point has the topic, or the bucket fails.
-    pub async fn restore_topic(&self, request: TopicRestoreRequest<'_>) -> Result<i64, ApiError> {
-        let (image, archive, new_name) = (self.cluster.image(), &self.remote.archive, request.new_name);
-        check_topic_name(request.topic).and(check_topic_name(new_name))?;
-        check_new_name(&image, new_name)?;
-        let state = image.backup().ok_or_else(|| {
-            ApiError::new(ErrorCode::INVALID_REQUEST, "The cluster has no backup yet. Run `ottla doctor`.")
-        })?;
-        let lineage = state.ancestors.iter().chain([&state.generation]).map(String::as_str);
-        let generations: Vec<&str> = request.generation.map_or_else(|| lineage.collect(), |name| vec![name]);
-        let catalog = archive.catalog().await.map_err(unavailable)?;
-        let points = generations.iter().flat_map(|name| catalog.points(name));
-        let bounds = match points.clone().next() {
-            Some(oldest) => format!("The oldest restore point is from {}.", format_time(oldest.time_ms)),
-            None => "The generation has no restore points; see `ottla backup list`.".to_owned(),
-        };
-        let points: Vec<&PointKey> = points.filter(|point| point.time_ms <= request.time_ms).rev().collect();
-        let not_found = || {
-            let message = format!(
-                "Found no restore point with topic '{}'. Give a time at which it existed with --at. {bounds}",
-                request.topic
-            );
-            ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
-        };
-        let key = self.newest_with_topic(&points, request.topic).await.map_err(unavailable)?.ok_or_else(not_found)?;
-        let is_own = key.generation == state.generation;
-        let has_expired = is_own && key.number < state.oldest_point_number;
-        if has_expired && request.generation.is_none() {
-            return Err(expired(key));
-        }
-        let point = archive.point(&key.to_string()).await.map_err(unavailable)?;
-        let records = archive.metadata(&point).await.map_err(unavailable)?;
-        let saved = saved_topics(&records).remove(request.topic).ok_or_else(not_found)?;
-        let table = archive.partitions(&point).await.map_err(unavailable)?;
-        let rows = topic_rows(&table, saved.id);
-        check_coverage(request.topic, rows, points.iter().copied().skip_while(|other| *other != key))?;
-        let mut restored = saved.place(&self.cluster.image(), &key.to_string(), image.partition_count() as u64)?;
-        restored.topic.id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
-        restored.topic.name = new_name.to_owned();
-        let config = Arc::clone(&self.cluster.config());
-        RetentionGuard { archive, point: &point, config: &config }
-            .protect(&mut restored.topic, rows)
-            .await
-            .map_err(unavailable)?;
-        let is_guarded = is_own && !has_expired && image.metadata_version() >= MetadataVersion::V4;
-        restored.source.own_point_number = is_guarded.then_some(key.number);
-        self.keep_source(key).await.map_err(|error| not_started(key, &error))?;
-        // Nothing else would notice that the point was deleted in the meantime.
-        if !is_guarded {
-            archive.point(&key.to_string()).await.map_err(unavailable)?;
-        }
-        self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
-        info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
-        // A point that began just before the change does not know of the restore, and would end the first marker.
-        self.keep_source(key).await.map_err(|error| unprotected(key, &error))?;
-        Ok(key.time_ms)
+    pub fn restore_topic<'a>(&'a self, request: TopicRestoreRequest<'a>) -> BoxFuture<'a, Result<i64, ApiError>> {
+        Box::pin(async move {
+            let (image, archive, new_name) = (self.cluster.image(), &self.remote.archive, request.new_name);
+            check_topic_name(request.topic).and(check_topic_name(new_name))?;
+            check_new_name(&image, new_name)?;
+            let state = image.backup().ok_or_else(|| {
+                ApiError::new(ErrorCode::INVALID_REQUEST, "The cluster has no backup yet. Run `ottla doctor`.")
+            })?;
+            let lineage = state.ancestors.iter().chain([&state.generation]).map(String::as_str);
+            let generations: Vec<&str> = request.generation.map_or_else(|| lineage.collect(), |name| vec![name]);
+            let catalog = archive.catalog().await.map_err(unavailable)?;
+            let points = generations.iter().flat_map(|name| catalog.points(name));
+            let bounds = match points.clone().next() {
+                Some(oldest) => format!("The oldest restore point is from {}.", format_time(oldest.time_ms)),
+                None => "The generation has no restore points; see `ottla backup list`.".to_owned(),
+            };
+            let points: Vec<&PointKey> = points.filter(|point| point.time_ms <= request.time_ms).rev().collect();
+            let not_found = || {
+                let message = format!(
+                    "Found no restore point with topic '{}'. Give a time at which it existed with --at. {bounds}",
+                    request.topic
+                );
+                ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
+            };
+            let key =
+                self.newest_with_topic(&points, request.topic).await.map_err(unavailable)?.ok_or_else(not_found)?;
+            let is_own = key.generation == state.generation;
+            let has_expired = is_own && key.number < state.oldest_point_number;
+            if has_expired && request.generation.is_none() {
+                return Err(expired(key));
+            }
+            let point = archive.point(&key.to_string()).await.map_err(unavailable)?;
+            let records = archive.metadata(&point).await.map_err(unavailable)?;
+            let saved = saved_topics(&records).remove(request.topic).ok_or_else(not_found)?;
+            let table = archive.partitions(&point).await.map_err(unavailable)?;
+            let rows = topic_rows(&table, saved.id);
+            check_coverage(request.topic, rows, points.iter().copied().skip_while(|other| *other != key))?;
+            let mut restored = saved.place(&self.cluster.image(), &key.to_string(), image.partition_count() as u64)?;
+            restored.topic.id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
+            restored.topic.name = new_name.to_owned();
+            let config = Arc::clone(&self.cluster.config());
+            RetentionGuard { archive, point: &point, config: &config }
+                .protect(&mut restored.topic, rows)
+                .await
+                .map_err(unavailable)?;
+            let is_guarded = is_own && !has_expired && image.metadata_version() >= MetadataVersion::V4;
+            restored.source.own_point_number = is_guarded.then_some(key.number);
+            self.keep_source(key).await.map_err(|error| not_started(key, &error))?;
+            // Nothing else would notice that the point was deleted in the meantime.
+            if !is_guarded {
+                archive.point(&key.to_string()).await.map_err(unavailable)?;
+            }
+            self.cluster.change_backup(BackupChange::RestoreTopic(Box::new(restored))).await?;
+            info!(topic = request.topic, new_name, time = format_time(key.time_ms), "topic restore started");
+            // A point that began just before the change does not know of the restore, and would end the first marker.
+            self.keep_source(key).await.map_err(|error| unprotected(key, &error))?;
+            Ok(key.time_ms)
+        })
     }
 
     /// Prevents the deletion of a point's generation until the next complete restore point.

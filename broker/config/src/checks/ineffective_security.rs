@@ -1,10 +1,10 @@
 //! Detects security settings that have no effect as configured. Accepting them silently would make the broker look
 //! protected when it is not.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use client::health::is_loopback_host;
+use ordered::CollectOrdered;
 use security::Mechanism;
 use state::cluster::SecurityProtocol;
 use state::cluster::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};

@@ -1,9 +1,9 @@
 //! Builds DescribeConfigs results: each key's value, source, synonyms and documentation.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use ordered::{CollectOrdered, OrderBy};
 use state::cluster::{ConfigResource, Image};
 
 use crate::keys::key::{ConfigKey, ConfigType, UpdateMode, Value};

@@ -168,10 +168,7 @@ pub fn group_intervals(image: &Image, group_id: &str) -> GroupIntervals {
 ///
 /// # Errors
 /// `INVALID_CONFIG` with Kafka's message.
-pub fn validate_group_configs(
-    broker: &BrokerConfig,
-    configs: &BTreeMap<String, String>,
-) -> Result<(), ApiError> {
+pub fn validate_group_configs(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Result<(), ApiError> {
     let invalid = |message: String| ApiError::new(ErrorCode::INVALID_CONFIG, message);
     for (name, text) in configs {
         let key = key(name).ok_or_else(|| invalid(format!("Unknown group config name: {name}")))?;

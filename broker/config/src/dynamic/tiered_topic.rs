@@ -50,11 +50,7 @@ pub(super) fn check(broker: &BrokerConfig, config: &TopicConfig, values: &TopicV
 ///
 /// # Errors
 /// `INVALID_CONFIG`.
-pub fn validate_tiering_change(
-    image: &Image,
-    topic: &str,
-    new: &BTreeMap<String, String>,
-) -> Result<(), ApiError> {
+pub fn validate_tiering_change(image: &Image, topic: &str, new: &BTreeMap<String, String>) -> Result<(), ApiError> {
     let is_set = |configs: &BTreeMap<String, String>, key| {
         configs.get(key).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
     };

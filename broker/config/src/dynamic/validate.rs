@@ -21,10 +21,7 @@ use crate::sources::listener_settings::ListenerSettings;
 ///
 /// # Errors
 /// `INVALID_CONFIG` with Kafka's message for an unknown key, an invalid value or an unsupported value.
-pub fn validate_topic_configs(
-    broker: &BrokerConfig,
-    overrides: &BTreeMap<String, String>,
-) -> Result<(), ApiError> {
+pub fn validate_topic_configs(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Result<(), ApiError> {
     let mut values = broker.topic_values.clone();
     for (name, text) in overrides {
         let key = key_table::topic_key(name).ok_or_else(|| unknown_topic_key(name))?;

@@ -105,12 +105,7 @@ pub enum Value {
 
 impl ConfigKey {
     /// Creates a broker key that is static unless a builder method makes it dynamic.
-    pub const fn broker(
-        name: &'static str,
-        kind: ConfigType,
-        default: &'static str,
-        doc: &'static str,
-    ) -> ConfigKey {
+    pub const fn broker(name: &'static str, kind: ConfigType, default: &'static str, doc: &'static str) -> ConfigKey {
         let mut key = ConfigKey::unset(name, kind, doc);
         key.default = Some(default);
         key

@@ -8,8 +8,7 @@ use super::topic::{
 
 const FOREVER: &str = "9223372036854775807";
 /// The error message for a retention time of 0, whether it is set in milliseconds, minutes or hours.
-pub(crate) const RETENTION_RANGE: &str =
-    "log.retention.ms must be unlimited (-1) or, greater than or equal to 1";
+pub(crate) const RETENTION_RANGE: &str = "log.retention.ms must be unlimited (-1) or, greater than or equal to 1";
 
 pub(crate) static LOG_KEYS: &[Key] = &[
     Key::broker("compression.gzip.level", Int, "-1", "The default gzip compression level for topics.")

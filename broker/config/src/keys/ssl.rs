@@ -7,8 +7,7 @@ use super::no_effect_reasons::NO_EFFECT_DOC;
 
 pub(crate) const CLIENT_AUTH_KEY: &str = "ssl.client.auth";
 /// The keys that give a listener a certificate.
-pub(crate) const KEYSTORE_KEYS: [&str; 3] =
-    ["ssl.keystore.location", "ssl.keystore.key", "ssl.certificate.location"];
+pub(crate) const KEYSTORE_KEYS: [&str; 3] = ["ssl.keystore.location", "ssl.keystore.key", "ssl.certificate.location"];
 /// The keys that configure trusted CAs.
 pub(crate) const TRUSTSTORE_KEYS: [&str; 2] = ["ssl.truststore.location", "ssl.truststore.certificates"];
 

@@ -40,8 +40,7 @@ const FILE_NAMES: &str = "Kafka's images support it only without the listener.na
 const PROVIDERS: &str = "config providers are read at startup only; set them in the broker's file or environment";
 const EMPTY: &str = "it is empty";
 /// The reason that a per-listener setting has no effect.
-pub(crate) const NOT_PER_LISTENER: &str =
-    "it cannot be set per listener; set it without the listener.name.NAME prefix";
+pub(crate) const NOT_PER_LISTENER: &str = "it cannot be set per listener; set it without the listener.name.NAME prefix";
 const PURGATORY: &str = "delayed requests are completed individually, without a purgatory";
 
 /// How each unimplemented setting is handled. An entry is an exact name, or a prefix that ends in `*`. The first match

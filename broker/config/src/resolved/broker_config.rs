@@ -396,7 +396,6 @@ impl ConfigSource {
     }
 }
 
-#[cfg(test)]
 impl BrokerConfig {
     /// Builds the static configuration from valid `key=value` assignments.
     pub fn for_tests(set: &[&str]) -> BrokerConfig {

@@ -1,8 +1,8 @@
 //! The effective configuration of a topic: its overrides on top of the broker's defaults.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
+use ordered::CollectOrdered;
 use protocol::records::{Codec, TimestampType};
 use storage::{LocalRetention, LogConfig};
 

@@ -59,11 +59,7 @@ impl HttpListener {
     }
 
     /// Creates a listener without authentication.
-    pub fn unauthenticated(
-        service: HttpService,
-        address: &HttpAddress,
-        is_explicit: bool,
-    ) -> HttpListener {
+    pub fn unauthenticated(service: HttpService, address: &HttpAddress, is_explicit: bool) -> HttpListener {
         let listener = Arc::new(Listener::new(service.listener_name, &address.host, address.port));
         HttpListener {
             service,

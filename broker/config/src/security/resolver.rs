@@ -1,10 +1,10 @@
 //! Derives each listener's TLS and SASL settings, and the credentials that nodes use with each other. An incomplete
 //! setup is rejected with the exact name of the missing key.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ordered::CollectOrdered;
 use security::{BearerSettings, JaasModule, Mechanism, PrincipalRules, Secret, TlsSettings, parse_jaas};
 use state::cluster::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
 

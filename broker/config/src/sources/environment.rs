@@ -14,8 +14,9 @@
 
 mod schema_registry;
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
+
+use ordered::CollectOrdered;
 
 use super::file_and_provider_values;
 use super::image_security_env::{self, JAAS_FILE_KEY};

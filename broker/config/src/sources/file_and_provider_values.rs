@@ -3,11 +3,11 @@
 //! Only startup configuration passes through here. Values from AlterConfigs are never resolved, because a client could
 //! then read the broker's files and environment.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use config_files::providers::Providers;
+use ordered::CollectOrdered;
 
 use super::setting::{Origin, Setting};
 use super::{image_security_env, initial_topics};
@@ -115,9 +115,9 @@ fn is_known_key(key: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::{ConfigInput, ConfigSource, describe_broker};
-
     use state::cluster::Image;
+
+    use crate::{ConfigInput, ConfigSource, describe_broker};
 
     const PROVIDERS: &str = "\
 config.providers=strimzienv,strimzifile,strimzidir

@@ -3,11 +3,11 @@
 //! The Apache and Confluent images name files in `/etc/kafka/secrets`, and pass the JAAS file as a JVM option.
 //! Bitnami's image lists users with passwords, and looks for key stores at fixed mount points.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ordered::CollectOrdered;
 use security::{Secret, parse_jaas_file};
 
 use super::accounts::Account;

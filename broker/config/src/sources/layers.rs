@@ -1,9 +1,9 @@
 //! Finds the values that a config key has in each source (dynamic, static, default), in order of precedence (KIP-226).
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use ordered::CollectOrdered;
 use state::cluster::{ConfigResource, Image};
 
 use super::static_config::ConfigSource;

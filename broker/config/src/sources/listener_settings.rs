@@ -1,9 +1,9 @@
 //! Reads one listener's settings from the configuration layers. A name with a listener or mechanism prefix wins over a
 //! less specific name, regardless of its source.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
+use ordered::CollectOrdered;
 use security::Mechanism;
 
 use super::layers::{Layers, ValueSource};

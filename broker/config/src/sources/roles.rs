@@ -22,11 +22,10 @@ pub enum NodeMode {
 
 #[cfg(test)]
 mod tests {
+    use raft::StoredMembers;
     use state::cluster::Image;
 
     use super::*;
-    use raft::StoredMembers;
-
     use crate::ConfigInput;
     use crate::node_identity::ClusterLayout;
     use crate::sources::static_config::ConfigSource;

@@ -19,10 +19,7 @@ impl ConfigSource {
     ///
     /// # Errors
     /// A message with the location of the problem. It never contains a password.
-    pub(crate) fn read_users(
-        &self,
-        warnings: &mut Vec<String>,
-    ) -> Result<Option<BTreeMap<String, Secret>>, String> {
+    pub(crate) fn read_users(&self, warnings: &mut Vec<String>) -> Result<Option<BTreeMap<String, Secret>>, String> {
         let (users_key, file_key) = ("ottla.users", "ottla.users.file");
         let is_set = |key: &str| self.get(key).filter(|setting| !setting.value.trim().is_empty());
         let mut users = BTreeMap::new();

@@ -1,11 +1,11 @@
 //! Parses `listeners` and `advertised.listeners`.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::{fmt, io};
 
+use ordered::CollectOrdered;
 use state::cluster::SecurityProtocol;
 
 use super::list::split_list;

@@ -8,10 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use coordinators::coordinator_trait::Now;
-use tokio::time::{Duration, Instant, sleep_until};
-
 pub use expiry::ExpiryClock;
 pub use majority::Comparison;
+use tokio::time::{Duration, Instant, sleep_until};
 
 const UNKNOWN: i64 = i64::MIN;
 /// The cluster's time at [`ORIGIN`], as of the last comparison with other nodes. From there it follows the monotonic clock,

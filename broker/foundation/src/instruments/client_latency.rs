@@ -1,11 +1,11 @@
 //! Produce latency by client ID: the broker-side counterpart of the producer's own latency metric.
 
-use ordered::OrderBy;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use dashmap::DashMap;
+use ordered::OrderBy;
 
 use super::load;
 

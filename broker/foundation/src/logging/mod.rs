@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::{Mutex, OnceLock};
 
+use format::LineFormatter;
+pub use format::MULTILINE;
+pub use rate_limit::SUPPRESSED_LINES;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::Registry;
 use tracing_subscriber::filter::Targets;
@@ -16,12 +19,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use format::LineFormatter;
-
 use crate::mutex::lock;
-
-pub use format::MULTILINE;
-pub use rate_limit::SUPPRESSED_LINES;
 
 /// The logger from which all others inherit their level.
 pub const ROOT: &str = "root";
@@ -183,8 +181,9 @@ fn level_name(level: LevelFilter) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use tracing::Level;
+
+    use super::*;
 
     #[test]
     fn broker_logger_covers_every_crate_of_the_broker_that_logs() {

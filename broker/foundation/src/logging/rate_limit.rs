@@ -49,10 +49,12 @@ impl RateLimiter {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::time::Duration;
+
     use tracing::Callsite;
     use tracing::metadata::Kind;
+
+    use super::*;
 
     #[test]
     fn repeated_lines_are_suppressed_after_burst_and_counted() {

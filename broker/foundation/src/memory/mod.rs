@@ -19,19 +19,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+pub use budget::{ByteBudget, BytePermit};
 use bytes::Bytes;
 use protocol::records::{Batch, RecordSet};
+use resident::ResidentMemory;
+pub use resident::set_allocator_purge;
+pub use spill_buffer::SpillBuffer;
+pub use state_budget::{StateAccount, StateBudget, StateKind};
 use storage::spill::{self, DecompressError, SpillFile};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
-
-pub use budget::{ByteBudget, BytePermit};
-use resident::ResidentMemory;
-pub use resident::set_allocator_purge;
-pub use spill_buffer::SpillBuffer;
-pub use state_budget::{StateAccount, StateBudget, StateKind};
 
 /// Only allocations up to this size may use the last quarter of a memory budget, so that large allocations cannot
 /// starve small ones.

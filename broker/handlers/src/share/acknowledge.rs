@@ -2,6 +2,9 @@
 //!
 //! v2 adds the renewal of locks (KIP-1222).
 
+use context::authorization::default_error;
+use context::{Context, HandlerOutcome};
+use partition::PartitionKey;
 use protocol::ErrorCode;
 use protocol::messages::share_acknowledge::*;
 use state::acl::Operation;
@@ -9,9 +12,6 @@ use state::cluster::ApiError;
 
 use super::acknowledgements::{CLOSE_EPOCH, OPEN_EPOCH, PendingAcknowledgements, WireBatch, WireBatches, moved_leader};
 use super::{check_group, check_ids, error_fields};
-use context::{Context, HandlerOutcome};
-use context::authorization::default_error;
-use partition::PartitionKey;
 
 /// Responds once the acknowledgements are durable.
 pub(crate) async fn handle(

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use config::ShareGroupSettings;
+use context::authorization::default_error;
+use context::{Context, LeaderEndpoint};
 use coordinators::share::{AcknowledgeType, Acknowledgement};
+use partition::PartitionKey;
 use protocol::ErrorCode;
+use share::{PendingSave, ShareSession};
 use state::acl::Operation;
 use state::cluster::ApiError;
 use tokio::time::Instant;
 use tracing::debug;
 
 use super::invalid_request;
-use config::ShareGroupSettings;
-use context::{Context, LeaderEndpoint};
-use context::authorization::default_error;
-use partition::PartitionKey;
-use share::{PendingSave, ShareSession};
 
 /// The session epoch that opens a session.
 pub(super) const OPEN_EPOCH: i32 = 0;

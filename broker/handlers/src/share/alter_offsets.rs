@@ -1,20 +1,20 @@
 //! AlterShareGroupOffsets: sets the start offsets of a share group without members, and creates the group if necessary.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
+use context::Context;
+use context::authorization::default_error;
 use coordinators::group::{ShareGroupOperation, Topics, UnstartedTopic};
 use coordinators::share::ShareOperation;
+use ordered::CollectOrdered;
 use protocol::messages::alter_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
+use share::mark_known;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 use tracing::info;
 
 use super::{check_group, error_fields, operate};
-use context::Context;
-use context::authorization::default_error;
-use share::mark_known;
 
 type TopicResult = AlterShareGroupOffsetsResponseTopic;
 type PartitionResult = AlterShareGroupOffsetsResponsePartition;

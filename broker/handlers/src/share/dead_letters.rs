@@ -1,12 +1,12 @@
 //! WriteDeadLetters and ResumeDeadLetters: the requests of other brokers that concern dead-letter queues.
 
+use context::{Context, HandlerOutcome};
 use coordinators::share::SharePartitionKey;
 use protocol::messages::resume_dead_letters::*;
 use protocol::messages::write_dead_letters::*;
+use share::append_dead_letters;
 
 use super::error_fields;
-use context::{Context, HandlerOutcome};
-use share::append_dead_letters;
 
 /// Responds once the records are durable.
 pub(crate) async fn write(

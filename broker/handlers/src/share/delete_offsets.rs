@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use context::Context;
+use context::authorization::default_error;
 use coordinators::group::ShareGroupOperation;
 use coordinators::share::ShareOperation;
 use protocol::messages::delete_share_group_offsets::*;
@@ -12,8 +14,6 @@ use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 
 use super::{check_group, error_fields, operate};
-use context::Context;
-use context::authorization::default_error;
 
 type TopicResult = DeleteShareGroupOffsetsResponseTopic;
 

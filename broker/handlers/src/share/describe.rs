@@ -1,12 +1,12 @@
 //! ShareGroupDescribe: the state, members and assignments of share groups.
 
+use context::Context;
 use coordinators::group::{ShareGroupOperation, ShareMember};
 use protocol::messages::share_group_describe::*;
 use state::acl::{Operation, Resource};
 use state::cluster::{ApiError, Image};
 
 use super::{check_group, operate};
-use context::Context;
 use crate::consumer_group_describe::UNAUTHORIZED_TOPICS_MESSAGE;
 
 const ASSIGNOR: &str = "simple";

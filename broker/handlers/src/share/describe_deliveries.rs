@@ -5,7 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::LatencyClass;
+use context::Context;
 use coordinators::share::DeliverySummary;
+use partition::PartitionKey;
 use protocol::ErrorCode;
 use protocol::messages::describe_share_deliveries::*;
 use state::acl::Operation;
@@ -14,9 +17,6 @@ use tokio::time::timeout;
 
 use super::check_group;
 use super::describe_offsets::{find, visible_topics};
-use cluster::LatencyClass;
-use context::Context;
-use partition::PartitionKey;
 
 pub(crate) async fn handle(
     context: Context,

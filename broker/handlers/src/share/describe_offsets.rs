@@ -1,19 +1,19 @@
 //! DescribeShareGroupOffsets: the start offsets of share groups. v1 adds the lag (KIP-1226).
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
+use context::Context;
+use context::authorization::default_error;
 use coordinators::group::{ShareGroup, ShareGroupOperation};
+use ordered::{CollectOrdered, OrderBy};
+use partition::PartitionKey;
 use protocol::messages::describe_share_group_offsets::*;
 use protocol::{ErrorCode, Uuid};
+use share::{PartitionProgress, read_progress};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 
 use super::{check_group, error_fields, operate};
-use context::Context;
-use context::authorization::default_error;
-use partition::PartitionKey;
-use share::{PartitionProgress, read_progress};
 
 type RequestedTopic = DescribeShareGroupOffsetsRequestTopic;
 type TopicResult = DescribeShareGroupOffsetsResponseTopic;

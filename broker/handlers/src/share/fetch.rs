@@ -3,13 +3,22 @@
 //! v2 adds an exact record limit (KIP-1206) and the renewal of locks (KIP-1222). While a share partition is loading or
 //! cannot be saved, the fetch gets no records instead of an error, because Java's consumer would throw the error.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ShareGroupSettings;
+use context::SHORT_WAIT;
+use context::authorization::default_error;
+use context::{Context, HandlerOutcome};
+use ordered::CollectOrdered;
+use partition::{FetchWaiter, PartitionKey};
 use protocol::ErrorCode;
 use protocol::messages::share_fetch::*;
+use share::{
+    ConnectionSessions, DeliveredRecords, DeliveryRequest, FetchPass, PendingSave, RECHECK_INTERVAL, Receipt,
+    SharePartitionLease, ShareSession,
+};
 use state::acl::Operation;
 use state::cluster::ApiError;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -17,15 +26,6 @@ use tracing::warn;
 
 use super::acknowledgements::{CLOSE_EPOCH, OPEN_EPOCH, PendingAcknowledgements, WireBatch, WireBatches, moved_leader};
 use super::{check_group, check_ids, error_fields, invalid_request};
-use config::ShareGroupSettings;
-use context::SHORT_WAIT;
-use context::authorization::default_error;
-use context::{Context, HandlerOutcome};
-use partition::{FetchWaiter, PartitionKey};
-use share::{
-    ConnectionSessions, DeliveredRecords, DeliveryRequest, FetchPass, PendingSave, RECHECK_INTERVAL, Receipt,
-    SharePartitionLease, ShareSession,
-};
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use context::Broker;
+use context::authorization::default_error;
+use context::{Context, HandlerOutcome};
+use coordinator_runtime::expect_response;
 use coordinators::group::{GroupRequest, GroupResponse, ShareHeartbeatRequest, ShareHeartbeatResponse, Topics};
 use protocol::ErrorCode;
 use protocol::messages::share_group_heartbeat::*;
+use share::{StartFailure, save_start_offsets};
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
 
 use super::{check_group, check_ids, invalid_request};
-use context::Broker;
-use context::{Context, HandlerOutcome};
-use coordinator_runtime::expect_response;
-use context::authorization::default_error;
-use share::{StartFailure, save_start_offsets};
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;

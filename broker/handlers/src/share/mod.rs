@@ -12,14 +12,13 @@ pub(crate) mod fetch;
 pub(crate) mod heartbeat;
 pub(crate) mod state_operation;
 
+use context::Context;
+use context::authorization::default_error;
 use coordinators::group::{ShareGroup, ShareGroupOperation};
+use foundation::features::{SHARE_GROUPS_VERSION, require_finalized};
 use protocol::ErrorCode;
 use state::acl::{Operation, Resource};
 use state::cluster::ApiError;
-
-use context::authorization::default_error;
-use context::Context;
-use foundation::features::{SHARE_GROUPS_VERSION, require_finalized};
 
 /// The length of a UUID, which is what clients use.
 const MEMBER_ID_MAX_CHARS: usize = 36;

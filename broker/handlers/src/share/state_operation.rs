@@ -1,9 +1,8 @@
 //! ShareState: another broker's operation at one of this broker's share coordinators.
 
+use context::{Context, HandlerOutcome};
 use protocol::ErrorCode;
 use protocol::messages::share_state::*;
-
-use context::{Context, HandlerOutcome};
 
 /// Responds once the operation's effect is durable.
 pub(crate) async fn handle(context: Context, request: ShareStateRequest) -> HandlerOutcome<ShareStateResponse> {

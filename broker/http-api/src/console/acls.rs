@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use access::authz::{Caller, HTTP_API_KEY, Verdict};
+use foundation::principal::Principal;
 use protocol::ErrorCode;
 use protocol::messages::create_acls::AclCreation;
 use protocol::messages::delete_acls::DeleteAclsFilter;
@@ -16,8 +18,6 @@ use super::json_list::Listing;
 use super::kafka_client::ConsoleSession;
 use super::params::Query;
 use super::{ApiError, check_code};
-use access::authz::{Caller, HTTP_API_KEY, Verdict};
-use foundation::principal::Principal;
 
 /// The ANY value in ACL filters.
 const ANY: i8 = 1;

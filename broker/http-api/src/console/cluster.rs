@@ -1,5 +1,6 @@
 //! `GET /api/cluster`: the cluster's health, with causes and remedies for any problems.
 
+use context::Broker;
 use protocol::messages::DescribeLogDirsResponse;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
@@ -8,7 +9,6 @@ use state::cluster::{BrokerRegistration, Listener};
 use super::ApiError;
 use super::cluster_health::ClusterView;
 use super::kafka_client::ConsoleSession;
-use context::Broker;
 
 pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError> {
     let (broker, image) = (session.broker(), session.image());

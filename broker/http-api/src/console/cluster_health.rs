@@ -1,12 +1,13 @@
 //! Sends the requests for the checks of [`Survey`], which `ottla doctor` runs too.
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use backup::status_without_bucket;
 use client::health::{self, BrokerReport, Finding, GroupLags, LAG_THRESHOLD, Level, Members, Survey};
 use client::join_address;
 use futures_util::future::join_all;
+use ordered::OrderBy;
 use protocol::messages::describe_cluster::DescribeClusterBroker;
 use protocol::messages::describe_quorum::{RequestedPartitionData, RequestedTopicData};
 use protocol::messages::metadata::{
@@ -20,7 +21,6 @@ use tokio::time::timeout;
 
 use super::groups;
 use super::kafka_client::ConsoleSession;
-use backup::status_without_bucket;
 
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Kafka's name for the metadata log.

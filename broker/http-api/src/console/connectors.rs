@@ -2,12 +2,14 @@
 //!
 //! Requests go only to the URLs in `ottla.connect.urls`, and only for users who may describe or alter this cluster.
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use config::ConnectClusters;
+use foundation::panics::{self, Panicked};
 use http_client::{HttpLimits, HttpRequest, HttpUrl, http_request_within, percent_encoded};
+use ordered::OrderBy;
 use security::ClientTls;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -17,8 +19,6 @@ use tokio::time::timeout;
 
 use super::ApiError;
 use super::kafka_client::ConsoleSession;
-use config::ConnectClusters;
-use foundation::panics::{self, Panicked};
 
 /// The limits for a request to Kafka Connect. The size limit is generous because a response includes the stack traces
 /// of all failed tasks.

@@ -9,21 +9,20 @@ mod positions;
 mod reset_offsets;
 mod share;
 
+use lag::Lag;
+pub(super) use lag_history::history;
+pub(super) use max_lag::max_lag_by_topic;
+pub(super) use overview::{add_lags, list, list_for_topic};
 use protocol::ErrorCode;
 use protocol::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use protocol::messages::{DeleteGroupsRequest, OffsetDeleteRequest};
+pub(super) use reset_offsets::reset_offsets;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
 use super::ApiError;
 use super::kafka_client::ConsoleSession;
 use super::params::Query;
-use lag::Lag;
-
-pub(super) use lag_history::history;
-pub(super) use max_lag::max_lag_by_topic;
-pub(super) use overview::{add_lags, list, list_for_topic};
-pub(super) use reset_offsets::reset_offsets;
 
 /// `GET /api/groups/ID`. With `behind=true`, also reports the lag as a time: the age of the next record that the group
 /// has to read in each partition.

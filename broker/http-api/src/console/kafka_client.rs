@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use config::Roles;
+use context::Broker;
+use context::ConnectionInfo;
+use context::health::Health;
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::fetch::{FetchPartition, FetchTopic, PartitionData};
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest};
+use server::dispatch;
 use state::acl::{Operation, Resource, ResourceType};
 use state::cluster::{Image, NO_LEADER, PartitionId, Topic};
 use tokio::time::{sleep, timeout};
 
 use super::{ApiError, check_code};
-use context::Broker;
-use config::Roles;
-use context::ConnectionInfo;
-use server::dispatch;
-use context::health::Health;
 use crate::routes::HttpClient;
 
 /// The timeout for a request forwarded to another broker.

@@ -35,19 +35,18 @@ mod users;
 
 use std::sync::Arc;
 
+use context::Broker;
+use context::health::Health;
+use json_list::respond;
+use kafka_client::ConsoleSession;
+use params::{Query, parse_target};
 use protocol::ErrorCode;
+use registry_service::RawRequest;
 use serde_json::{Value, json};
 
 use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::Request;
-use context::Broker;
-use context::health::Health;
-use registry_service::RawRequest;
-
-use json_list::respond;
-use kafka_client::ConsoleSession;
-use params::{Query, parse_target};
 
 /// The maximum size of a request body under `/api/`.
 pub(super) const BODY_MAX_BYTES: usize = 1 << 20;

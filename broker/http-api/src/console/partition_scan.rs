@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use client::AbortedTransactions;
+use foundation::memory::{Memory, SpillBuffer};
 use protocol::ErrorCode;
 use protocol::records::{Batch, batches};
 use storage::spill::DecompressError;
@@ -15,7 +16,6 @@ use super::kafka_client::{EARLIEST, READ_COMMITTED, READ_UNCOMMITTED, unavailabl
 use super::payload::{PayloadDecoder, ReadableSchemas};
 use super::record_match::{DecodedRecord, TransactionStatus};
 use super::search::{Round, Search};
-use foundation::memory::{Memory, SpillBuffer};
 
 /// Limits how many searches decompress and format records at once, because each needs several times
 /// `Memory::decompress_bytes` of memory.

@@ -4,16 +4,15 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt;
 
+use access::authz::{AccessControl, Caller};
 use bytes::Bytes;
 use protocol::records::Record;
 use record_view::csv::Cell;
 use record_view::{Coordinator, Part, hex, json_contains, text};
+use registry_service::SchemaLookup;
 use schemas::wire_format::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};
-
-use access::authz::{AccessControl, Caller};
-use registry_service::SchemaLookup;
 
 /// The maximum length of a decoding error. Longer errors are truncated, because an error can quote the schema or the
 /// payload and is repeated for every record.

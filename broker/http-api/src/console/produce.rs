@@ -9,6 +9,7 @@ use protocol::messages::ProduceRequest;
 use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::records::{BatchBuilder, Header};
 use protocol::wire::Records;
+use registry_service::RawRequest;
 use schemas::wire_format::{SchemaId, encode_message};
 use schemas::{Budget, Schema};
 use serde::Deserialize;
@@ -17,7 +18,6 @@ use state::cluster::{NO_LEADER, Topic};
 
 use super::ApiError;
 use super::kafka_client::{ConsoleSession, unavailable};
-use registry_service::RawRequest;
 
 /// How long the Produce request, which uses acks=all, may wait for replication.
 const TIMEOUT_MS: i32 = 30_000;

@@ -1,8 +1,8 @@
 //! `/api/quotas`: client quotas by user, client id and IP address.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::alter_client_quotas::{OpData, RequestedEntityData, RequestedEntryData};
 use protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};

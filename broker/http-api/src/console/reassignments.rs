@@ -2,6 +2,7 @@
 
 use std::num::NonZeroUsize;
 
+use cluster::replica_layout;
 use protocol::ErrorCode;
 use protocol::messages::AlterPartitionReassignmentsRequest;
 use protocol::messages::alter_partition_reassignments::{ReassignablePartition, ReassignableTopic};
@@ -16,7 +17,6 @@ use super::disk_usage::DiskUsage;
 use super::kafka_client::ConsoleSession;
 use super::topics::TIMEOUT_MS;
 use super::{ApiError, check_code};
-use cluster::replica_layout;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

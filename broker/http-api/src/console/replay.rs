@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use client::dead_letter::{DeadLetter, Original};
 use client::{AbortedTransactions, FetchedRecord, TopicPartition, decoded_bytes, to_fetched};
+use foundation::memory::Memory;
 use protocol::ErrorCode;
 use protocol::messages::fetch::PartitionData;
 use protocol::records::batches;
@@ -16,7 +17,6 @@ use tokio::sync::Semaphore;
 use super::ApiError;
 use super::kafka_client::{ConsoleSession, READ_COMMITTED, READ_UNCOMMITTED};
 use super::produce::send_record;
-use foundation::memory::Memory;
 
 /// How much of a response is decoded beyond the record that is wanted, so that its neighbors need no fetch of their own.
 const READ_AHEAD_BYTES: usize = 128 << 10;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use context::health::Phase;
+use foundation::memory::{Memory, SpillBuffer};
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 use state::cluster::Topic;
@@ -16,8 +18,6 @@ use tokio::time::{Instant, sleep};
 use super::ApiError;
 use super::kafka_client::{ConsoleSession, LATEST, unavailable};
 use super::record_match::{OutputFormat, SearchCriteria, json_line};
-use context::health::Phase;
-use foundation::memory::{Memory, SpillBuffer};
 
 /// The number of offsets scanned per partition in a round. It starts at `INITIAL_WINDOW`, and grows to `MAX_WINDOW` while
 /// matches are rare.

@@ -1,8 +1,9 @@
 //! Broker, topic and group settings for the console, with their values, defaults and documentation.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
+use config::{self, DescribedConfig};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::describe_configs::{
     DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResult,
@@ -15,7 +16,6 @@ use state::acl::{Operation, Resource};
 use super::kafka_client::ConsoleSession;
 use super::params::Query;
 use super::{ApiError, check_code};
-use config::{self, DescribedConfig};
 
 /// The config resource type of a topic.
 const TOPIC: i8 = 2;

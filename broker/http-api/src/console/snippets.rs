@@ -1,6 +1,7 @@
 //! `GET /api/snippets`: sample client code and settings for connecting to this broker.
 
 use client_snippets::{ClientAuthn, ConnectionSettings, Snippet};
+use config::Listener;
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 use state::cluster::SecurityProtocol::{SaslSsl, Ssl};
@@ -8,7 +9,6 @@ use state::cluster::SecurityProtocol::{SaslSsl, Ssl};
 use super::ApiError;
 use super::kafka_client::ConsoleSession;
 use super::params::Query;
-use config::Listener;
 
 const DEFAULT_TOPIC: &str = "orders";
 /// The maximum number of bootstrap servers. A client needs only one that responds to discover the rest.

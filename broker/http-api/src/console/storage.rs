@@ -1,6 +1,7 @@
 //! `GET /api/storage`: the scrubber and the repairs of each broker, and where the records of tiered topics are.
 
 use futures_util::future::join_all;
+use partition::RepairStatus;
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
@@ -11,7 +12,6 @@ use super::disk_usage::DiskUsage;
 use super::json_list::Listing;
 use super::kafka_client::ConsoleSession;
 use super::settings::BROKER;
-use partition::RepairStatus;
 
 pub(super) async fn describe(session: &ConsoleSession) -> Result<Listing, ApiError> {
     session.require(Operation::Describe, Resource::CLUSTER)?;

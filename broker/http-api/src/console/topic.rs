@@ -1,9 +1,9 @@
 //! `/api/topics/NAME`: describes a topic, adds partitions, deletes records, and deletes the topic.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::create_partitions::CreatePartitionsTopic;
 use protocol::messages::delete_records::{

@@ -1,10 +1,10 @@
 //! `GET /api/topics/NAME/schemas`: the schemas that serializers use for a topic by default (`TopicNameStrategy`).
 
+use registry_service::RawRequest;
 use serde_json::{Value, json};
 
 use super::ApiError;
 use super::kafka_client::ConsoleSession;
-use registry_service::RawRequest;
 
 pub(super) async fn latest(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
     let topic = session.topic(name)?;

@@ -1,5 +1,6 @@
 //! `GET /api/transactions`: the transactions that have begun and are not complete.
 
+use foundation::clock::wall_ms;
 use ordered::OrderBy;
 use protocol::messages::describe_transactions::{TopicData, TransactionState};
 use protocol::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
@@ -9,7 +10,6 @@ use state::cluster::TRANSACTIONS_TOPIC;
 use super::ApiError;
 use super::json_list::Listing;
 use super::kafka_client::ConsoleSession;
-use foundation::clock::wall_ms;
 
 const OPEN_STATES: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 /// The most transactions in one DescribeTransactions request.

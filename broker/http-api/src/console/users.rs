@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use access::authn::run_limited;
 use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
@@ -16,7 +17,6 @@ use state::acl::{Operation, Resource};
 use super::json_list::Listing;
 use super::kafka_client::ConsoleSession;
 use super::{ApiError, check_code};
-use access::authn::run_limited;
 
 /// The SCRAM mechanisms with their wire protocol ids.
 const MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::ScramSha256), (2, Mechanism::ScramSha512)];

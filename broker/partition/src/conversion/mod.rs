@@ -9,13 +9,11 @@ mod produce;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use config::Limits;
+pub use fetch::LegacyFetch;
 use protocol::records::legacy::MessageFormat;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinError, spawn_blocking};
-
-use config::Limits;
-
-pub use fetch::LegacyFetch;
 
 /// The memory budget for conversions counts in units of this many bytes.
 const UNIT_BYTES: usize = 1024;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use foundation::error::AppendFailure;
 use protocol::ErrorCode;
 use protocol::records::CodecError;
 use protocol::records::legacy::{MessageError, UpLimits, up_convert};
 use tracing::warn;
 
 use super::Conversions;
-use foundation::error::AppendFailure;
 use crate::{Partition, TrafficMetric};
 
 /// The position of the magic byte, which is the same in v2 batches and legacy messages.

@@ -4,9 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
-use tracing::warn;
-
 use foundation::mutex::lock;
+use tracing::warn;
 
 /// Concurrent flushes per pool. More gain little, because the file system, or else the disk, is the bottleneck.
 const CONCURRENT_FLUSHES: usize = 16;

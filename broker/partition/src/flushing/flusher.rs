@@ -21,14 +21,14 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use foundation::instruments::{Counter, Histogram};
+use foundation::mutex::lock;
 use storage::{Journal, PartitionLog, StorageError};
 use tracing::error;
 
 use super::flush_pool::{FlushPool, PoolHandle, spawn_flush_thread};
 use super::flush_schedule::FlushSchedule;
 use super::lone_producer::{LoneProducer, Sender};
-use foundation::instruments::{Counter, Histogram};
-use foundation::mutex::lock;
 use crate::Partition;
 
 /// How long data may remain unflushed when no request waits for its flush.
@@ -149,11 +149,7 @@ impl Flusher {
     }
 
     /// Queues partitions that the caller has just marked as queued for `reason`.
-    pub fn enqueue<'a>(
-        &self,
-        reason: FlushReason,
-        partitions: impl IntoIterator<Item = &'a Arc<Partition>>,
-    ) {
+    pub fn enqueue<'a>(&self, reason: FlushReason, partitions: impl IntoIterator<Item = &'a Arc<Partition>>) {
         let lane = if reason == FlushReason::Awaited { &self.awaited } else { &self.background };
         let tasks = partitions.into_iter().map(|partition| (Arc::clone(partition), reason));
         let mut queue = lock(&lane.queue);

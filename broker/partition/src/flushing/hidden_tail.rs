@@ -5,9 +5,9 @@
 
 use std::sync::Mutex;
 
+use foundation::mutex::lock;
 use storage::{AppendError, LogAppendInfo, PartitionLog};
 
-use foundation::mutex::lock;
 use crate::Partition;
 
 #[derive(Default)]

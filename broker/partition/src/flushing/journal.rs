@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use state::cluster::MetadataVersion;
 use storage::{CheckpointScope, Journal, StorageError};
 use tokio::sync::{Notify, watch};
@@ -72,39 +73,45 @@ fn is_half_full(journal: &Journal) -> bool {
 }
 
 /// Creates the journal on demand and runs its checkpoints, until `stop` changes.
-pub async fn run_journal(partitions: Arc<Partitions>, dir: Arc<LocalDir>, mut stop: watch::Receiver<bool>) {
-    let (journal, signals) = (dir.log_dir.journal(), &dir.journal_signals);
-    let mut window_start = Instant::now();
-    while dir.is_online() {
-        let is_woken = tokio::select! {
-            () = signals.wake.notified() => true,
-            // Also checkpoint on a timer. Within this interval the background flush syncs the logs, so the journal
-            // entries from before the previous checkpoint can be discarded cheaply.
-            () = sleep(BACKGROUND_INTERVAL), if journal.is_active() => false,
-            _ = stop.changed() => return,
-        };
-        let (worker, own_dir) = (Arc::clone(&partitions), Arc::clone(&dir));
-        if journal.is_active() {
-            // Checkpoint when the timer fires. After a wake-up, do so only if the journal is still half full, because
-            // the wake-up may date from before the last checkpoint.
-            if !is_woken || is_half_full(journal) {
-                // Ignore the result: a failure has already been logged and has taken the log directory offline.
-                drop(tokio::task::spawn_blocking(move || worker.maintain_journal(&own_dir)).await);
-            }
-        } else if window_start.elapsed() <= DEMAND_WINDOW
-            && partitions.image().metadata_version() >= MetadataVersion::V3
-        {
-            let is_created =
-                tokio::task::spawn_blocking(move || worker.create_journal(&own_dir)).await.unwrap_or(false);
-            tokio::select! {
-                () = sleep(CREATE_BACKOFF), if !is_created => {}
-                () = std::future::ready(()), if is_created => {}
+pub fn run_journal(
+    partitions: Arc<Partitions>,
+    dir: Arc<LocalDir>,
+    mut stop: watch::Receiver<bool>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (journal, signals) = (dir.log_dir.journal(), &dir.journal_signals);
+        let mut window_start = Instant::now();
+        while dir.is_online() {
+            let is_woken = tokio::select! {
+                () = signals.wake.notified() => true,
+                // Also checkpoint on a timer. Within this interval the background flush syncs the logs, so the journal
+                // entries from before the previous checkpoint can be discarded cheaply.
+                () = sleep(BACKGROUND_INTERVAL), if journal.is_active() => false,
                 _ = stop.changed() => return,
+            };
+            let (worker, own_dir) = (Arc::clone(&partitions), Arc::clone(&dir));
+            if journal.is_active() {
+                // Checkpoint when the timer fires. After a wake-up, do so only if the journal is still half full, because
+                // the wake-up may date from before the last checkpoint.
+                if !is_woken || is_half_full(journal) {
+                    // Ignore the result: a failure has already been logged and has taken the log directory offline.
+                    drop(tokio::task::spawn_blocking(move || worker.maintain_journal(&own_dir)).await);
+                }
+            } else if window_start.elapsed() <= DEMAND_WINDOW
+                && partitions.image().metadata_version() >= MetadataVersion::V3
+            {
+                let is_created =
+                    tokio::task::spawn_blocking(move || worker.create_journal(&own_dir)).await.unwrap_or(false);
+                tokio::select! {
+                    () = sleep(CREATE_BACKOFF), if !is_created => {}
+                    () = std::future::ready(()), if is_created => {}
+                    _ = stop.changed() => return,
+                }
             }
+            window_start = Instant::now();
+            signals.flushing_us.store(0, Ordering::Relaxed);
         }
-        window_start = Instant::now();
-        signals.flushing_us.store(0, Ordering::Relaxed);
-    }
+    })
 }
 
 impl Partitions {

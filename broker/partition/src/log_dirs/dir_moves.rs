@@ -6,13 +6,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use storage::{FutureLog, StorageError};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use tracing::{error, info};
 
-use foundation::mutex::lock;
 use crate::{LocalDir, Partition, PartitionKey, Partitions};
 
 /// The most bytes that one step copies and flushes.
@@ -183,29 +184,31 @@ impl Partitions {
 }
 
 /// Runs the requested moves until `stop` changes.
-pub async fn run_dir_moves(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    let run_all = async {
-        loop {
-            let worker = Arc::clone(&partitions);
-            if let Ok(Some(next)) = spawn_blocking(move || worker.next_move()).await {
-                let (key, target) = (next.partition.key(), next.target.position);
-                run_move(&partitions, next).await;
-                *lock(&partitions.moves.progress) = None;
-                // Pause before repeating a move that could be neither finished nor cancelled.
-                if partitions.dir_set.move_target(key) != Some(target) {
-                    continue;
+pub fn run_dir_moves(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let run_all = async {
+            loop {
+                let worker = Arc::clone(&partitions);
+                if let Ok(Some(next)) = spawn_blocking(move || worker.next_move()).await {
+                    let (key, target) = (next.partition.key(), next.target.position);
+                    run_move(&partitions, next).await;
+                    *lock(&partitions.moves.progress) = None;
+                    // Pause before repeating a move that could be neither finished nor cancelled.
+                    if partitions.dir_set.move_target(key) != Some(target) {
+                        continue;
+                    }
+                }
+                tokio::select! {
+                    () = partitions.moves.requested.notified() => {}
+                    () = sleep(BLOCKED_INTERVAL), if !partitions.dir_set.requested_moves().is_empty() => {}
                 }
             }
-            tokio::select! {
-                () = partitions.moves.requested.notified() => {}
-                () = sleep(BLOCKED_INTERVAL), if !partitions.dir_set.requested_moves().is_empty() => {}
-            }
+        };
+        tokio::select! {
+            () = run_all => {}
+            _ = stop.changed() => {}
         }
-    };
-    tokio::select! {
-        () = run_all => {}
-        _ = stop.changed() => {}
-    }
+    })
 }
 
 async fn run_move(partitions: &Arc<Partitions>, mut running: Move) {

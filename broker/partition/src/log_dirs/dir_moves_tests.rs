@@ -3,13 +3,13 @@
 use std::fs;
 use std::sync::Arc;
 
+use config::BrokerConfig;
 use protocol::Uuid;
 use state::cluster::{Command, Image, NewTopic};
 use storage::dir_set::{DirSet, DirSetConfig};
 use storage::{SharedLimits, TransactionCheck, TxnMarker, VerificationRequest};
 use tempfile::TempDir;
 
-use config::BrokerConfig;
 use crate::fixture::{GatedDisk, record, register_broker};
 use crate::{Partition, Partitions};
 

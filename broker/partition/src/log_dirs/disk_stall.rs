@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use rustix::io::Errno;
 use storage::dir_set::check_present;
 use storage::{Disk, OsDisk, PendingOperation, slowest_disk_operation};
@@ -17,7 +19,6 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
-use foundation::mutex::lock;
 use crate::{LocalDir, Partitions};
 
 /// The file that a member of a cluster flushes regularly, so that a stall is found before a client writes.
@@ -53,35 +54,40 @@ impl Partitions {
 }
 
 /// Watches for the disk to stall and to recover, until `stop` changes.
-pub async fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    let timeout = partitions.config().disk.stall_timeout;
-    // A single node with one directory has nothing to fail over to, and so does not probe an idle disk.
-    let is_probed = partitions.config().membership.is_some() || partitions.dir_set.tracks_replicas();
-    let mut watchdog = Watchdog { timeout, probed: is_probed.then(|| Arc::clone(&partitions)), probe: None };
-    let (runtime, stopped) = (Handle::current(), stop.clone());
-    let thread = std::thread::Builder::new().name("disk-watchdog".into()).stack_size(WAKER_STACK_BYTES);
-    if let Err(error) = thread.spawn(move || keep_runtime_awake(&runtime, &stopped)) {
-        warn!(%error, "cannot start the disk watchdog's thread; a hung write may delay other requests");
-    }
-    let cycle = async {
-        loop {
-            let PendingOperation { action, path, .. } = watchdog.until_stalled().await;
-            let stall = format!("{action} {} has taken more than {} ms", path.display(), timeout.as_millis());
-            error!(
-                cause = stall,
-                "disk stalled: this broker is not ready, and in a cluster gives up leadership and leaves all ISRs until the disk responds; check the disk (dmesg)"
-            );
-            *lock(&partitions.shared.stall) = Some(Stall { path, description: stall });
-            let since = Instant::now();
-            watchdog.until_responsive().await;
-            *lock(&partitions.shared.stall) = None;
-            info!(stalled_ms = since.elapsed().as_millis() as u64, "disk recovered from a stall; this broker resumes");
+pub fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let timeout = partitions.config().disk.stall_timeout;
+        // A single node with one directory has nothing to fail over to, and so does not probe an idle disk.
+        let is_probed = partitions.config().membership.is_some() || partitions.dir_set.tracks_replicas();
+        let mut watchdog = Watchdog { timeout, probed: is_probed.then(|| Arc::clone(&partitions)), probe: None };
+        let (runtime, stopped) = (Handle::current(), stop.clone());
+        let thread = std::thread::Builder::new().name("disk-watchdog".into()).stack_size(WAKER_STACK_BYTES);
+        if let Err(error) = thread.spawn(move || keep_runtime_awake(&runtime, &stopped)) {
+            warn!(%error, "cannot start the disk watchdog's thread; a hung write may delay other requests");
         }
-    };
-    tokio::select! {
-        () = cycle => {}
-        _ = stop.changed() => {}
-    }
+        let cycle = async {
+            loop {
+                let PendingOperation { action, path, .. } = watchdog.until_stalled().await;
+                let stall = format!("{action} {} has taken more than {} ms", path.display(), timeout.as_millis());
+                error!(
+                    cause = stall,
+                    "disk stalled: this broker is not ready, and in a cluster gives up leadership and leaves all ISRs until the disk responds; check the disk (dmesg)"
+                );
+                *lock(&partitions.shared.stall) = Some(Stall { path, description: stall });
+                let since = Instant::now();
+                watchdog.until_responsive().await;
+                *lock(&partitions.shared.stall) = None;
+                info!(
+                    stalled_ms = since.elapsed().as_millis() as u64,
+                    "disk recovered from a stall; this broker resumes"
+                );
+            }
+        };
+        tokio::select! {
+            () = cycle => {}
+            _ = stop.changed() => {}
+        }
+    })
 }
 
 /// Periodically spawns a task to wake a tokio worker. Runs on its own thread until the broker stops.

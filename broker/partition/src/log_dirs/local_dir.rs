@@ -5,13 +5,13 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
+use config::BrokerConfig;
+use foundation::mutex::lock;
 use storage::{LogDir, StorageError};
 use tokio::sync::Notify;
 use tracing::{error, warn};
 
 use super::progress::Progress;
-use config::BrokerConfig;
-use foundation::mutex::lock;
 use crate::flushing::journal::JournalSignals;
 use crate::flushing::pacer::Pacer;
 use crate::repair::damaged_copies::DamagedCopies;

@@ -1,8 +1,8 @@
 //! Finds the replicas in the log directories at startup, and assigns directories to new replicas.
 
-use ordered::CollectOrdered;
 use std::sync::Arc;
 
+use ordered::CollectOrdered;
 use state::cluster::{Image, Topic};
 use storage::dir_set::Replica;
 use storage::{LogDir, StorageError, TopicPartition};

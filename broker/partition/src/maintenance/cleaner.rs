@@ -5,11 +5,11 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use foundation::instruments::Counter;
+use foundation::mutex::lock;
 use storage::{StorageError, Throttler};
 use tracing::{error, info};
 
-use foundation::instruments::Counter;
-use foundation::mutex::lock;
 use crate::{Partition, PartitionKey, Partitions};
 
 /// The longest single sleep of the I/O throttle, and so the longest that it delays a log deletion or a shutdown.

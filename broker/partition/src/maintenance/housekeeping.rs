@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use storage::StorageError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -16,56 +17,62 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 const TOTAL_RETENTION_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs periodic log maintenance in `dir` until `stop` changes.
-pub async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<LocalDir>, mut stop: watch::Receiver<bool>) {
-    let start = Instant::now();
-    let (mut next_checkpoint, mut next_retention) =
-        (start + CHECKPOINT_INTERVAL, start + partitions.config().log_retention_check_interval);
-    let mut earliest = start;
-    loop {
-        let next = next_checkpoint.min(next_retention);
-        let next = next_removal(&dir).map_or(next, |removal| next.min(removal));
-        tokio::select! {
-            () = sleep_until(next) => {}
-            () = total_retention_due(&dir, earliest) => {}
-            _ = stop.changed() => return,
-        }
-        let now = Instant::now();
-        let (is_retention_due, is_checkpoint_due) = (now >= next_retention, now >= next_checkpoint);
-        let (worker, own_dir) = (Arc::clone(&partitions), Arc::clone(&dir));
-        let work = tokio::task::spawn_blocking(move || {
-            // An offline directory must not be modified.
-            if !own_dir.is_online() {
-                return;
+pub fn run_housekeeping(
+    partitions: Arc<Partitions>,
+    dir: Arc<LocalDir>,
+    mut stop: watch::Receiver<bool>,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let start = Instant::now();
+        let (mut next_checkpoint, mut next_retention) =
+            (start + CHECKPOINT_INTERVAL, start + partitions.config().log_retention_check_interval);
+        let mut earliest = start;
+        loop {
+            let next = next_checkpoint.min(next_retention);
+            let next = next_removal(&dir).map_or(next, |removal| next.min(removal));
+            tokio::select! {
+                () = sleep_until(next) => {}
+                () = total_retention_due(&dir, earliest) => {}
+                _ = stop.changed() => return,
             }
-            worker.record_progress(&own_dir);
-            if is_retention_due || is_checkpoint_due {
-                restore_active_segments(&worker, &own_dir);
-            }
+            let now = Instant::now();
+            let (is_retention_due, is_checkpoint_due) = (now >= next_retention, now >= next_checkpoint);
+            let (worker, own_dir) = (Arc::clone(&partitions), Arc::clone(&dir));
+            let work = tokio::task::spawn_blocking(move || {
+                // An offline directory must not be modified.
+                if !own_dir.is_online() {
+                    return;
+                }
+                worker.record_progress(&own_dir);
+                if is_retention_due || is_checkpoint_due {
+                    restore_active_segments(&worker, &own_dir);
+                }
+                if is_retention_due {
+                    apply_retention(&worker, &own_dir);
+                }
+                let limit_bytes = own_dir.logs_limit_bytes(&worker.config());
+                own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes);
+                if own_dir.log_dir.next_removal().is_some() {
+                    own_dir.remove_deleted();
+                }
+                worker.all_in(&own_dir).iter().for_each(|partition| partition.refresh_tiered_marker());
+                if (is_retention_due || is_checkpoint_due)
+                    && let Err(error) = worker.checkpoint(&own_dir)
+                {
+                    error!(%error, "failed to write checkpoints; crash recovery will take longer");
+                }
+            });
+            // The panic hook has already reported any panic.
+            let _ = work.await;
             if is_retention_due {
-                apply_retention(&worker, &own_dir);
+                next_retention = now + partitions.config().log_retention_check_interval;
             }
-            let limit_bytes = own_dir.logs_limit_bytes(&worker.config());
-            own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes);
-            if own_dir.log_dir.next_removal().is_some() {
-                own_dir.remove_deleted();
+            if is_checkpoint_due {
+                next_checkpoint = now + CHECKPOINT_INTERVAL;
             }
-            worker.all_in(&own_dir).iter().for_each(|partition| partition.refresh_tiered_marker());
-            if (is_retention_due || is_checkpoint_due)
-                && let Err(error) = worker.checkpoint(&own_dir)
-            {
-                error!(%error, "failed to write checkpoints; crash recovery will take longer");
-            }
-        });
-        // The panic hook has already reported any panic.
-        let _ = work.await;
-        if is_retention_due {
-            next_retention = now + partitions.config().log_retention_check_interval;
+            earliest = Instant::now() + TOTAL_RETENTION_MIN_INTERVAL;
         }
-        if is_checkpoint_due {
-            next_checkpoint = now + CHECKPOINT_INTERVAL;
-        }
-        earliest = Instant::now() + TOTAL_RETENTION_MIN_INTERVAL;
-    }
+    })
 }
 
 /// When the files of deleted logs or segments are next due to be removed from disk. `None` if there are none, or the

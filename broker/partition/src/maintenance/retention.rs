@@ -4,9 +4,9 @@
 //! records, even if it later becomes the leader. A broker's own defaults count only as far as most replicas share them
 //! (`retention_defaults.rs`).
 
+use foundation::clock::wall_ms;
 use storage::{LogConfig, StorageError};
 
-use foundation::clock::wall_ms;
 use crate::{Partition, Trim};
 
 impl Partition {

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use config::VolumeShare;
+use foundation::mutex::lock;
 use state::cluster::Image;
 use storage::LogConfig;
 
-use config::VolumeShare;
-use foundation::mutex::lock;
 use crate::{Partition, Partitions};
 
 /// Total size limits count as the same up to this factor, because brokers' disks differ.

@@ -7,20 +7,20 @@
 //! Each append decrements a counter of the bytes left under the limit, so segment sizes need to be summed only when
 //! that counter runs out.
 
-use ordered::OrderBy;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
+use ordered::OrderBy;
 use storage::{ClosedSegment, StorageError};
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
 use crate::{DiskSpace, Partition, Trim};
-use foundation::clock::wall_ms;
-use foundation::mutex::lock;
 
 /// While the logs cannot be brought under the total size limit, the limit is checked again after this many appended
 /// bytes.

@@ -12,6 +12,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use archive::{Archive, ArchiveError, ExtentCursor, RecordBlock};
+use config::BackupConfig;
+use foundation::memory::{ByteBudget, BytePermit};
+use foundation::mutex::lock;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{Image, PartitionBackup, PartitionId};
 use tokio::sync::Notify;
@@ -21,9 +24,6 @@ use super::BLOCK_BYTES;
 use super::problems::{Activity, Problems};
 use super::rate_limit::RateLimit;
 use super::stats::{RemoteCounter, RemoteStats};
-use config::BackupConfig;
-use foundation::memory::{ByteBudget, BytePermit};
-use foundation::mutex::lock;
 
 const READ_AHEAD_BLOCKS: usize = 6;
 /// The most downloads that wait for memory. Further lookups start none, and are repeated by the next fetch.

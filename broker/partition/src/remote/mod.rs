@@ -10,10 +10,9 @@ use std::fs::File;
 use std::sync::Arc;
 
 use archive::{Archive, KeyRing};
-use bucket::Bucket;
-
-use config::{BackupConfig, BrokerConfig};
 pub(crate) use block_cache::{BlockCache, BlockRequest};
+use bucket::Bucket;
+use config::{BackupConfig, BrokerConfig};
 pub use problems::{Activity, Problems};
 use rate_limit::RateLimit;
 pub use stats::{RemoteCounter, RemoteStats};

@@ -6,10 +6,9 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use client::health::backup_summary;
+use foundation::mutex::lock;
 use serde::{Deserialize, Serialize};
 use tracing::{error, info, warn};
-
-use foundation::mutex::lock;
 
 /// How long a failed read is reported. Only a consumer retries it, and the consumer may have given up.
 const READ_PROBLEM_DURATION: Duration = Duration::from_secs(15 * 60);

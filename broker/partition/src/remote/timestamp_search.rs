@@ -3,11 +3,10 @@
 use std::ops::Range;
 
 use archive::{Archive, ArchiveError, Extent, ExtentCursor};
+use foundation::memory::blocking;
 use protocol::records::batches;
 use state::cluster::PartitionBackup;
 use storage::{first_in_batch, max_timestamp_in_batch};
-
-use foundation::memory::blocking;
 
 /// Returns the offset and timestamp of the first record in `offsets` whose timestamp is at least `timestamp`.
 pub(crate) async fn find_timestamp(

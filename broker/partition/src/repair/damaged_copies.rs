@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use foundation::memory::blocking;
+use foundation::mutex::lock;
 use protocol::Uuid;
 use state::cluster::PartitionState;
 use storage::{DamagedCopy, Deletion, StorageError};
 use tracing::warn;
 
-use foundation::memory::blocking;
-use foundation::mutex::lock;
 use crate::{LocalDir, Partition, PartitionKey, Partitions};
 
 /// How many copies a repaired replica keeps for the operator.

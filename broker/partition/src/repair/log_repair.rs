@@ -5,11 +5,14 @@
 //! tail was lost. Otherwise, as soon as another replica leads the partition, the log's files are moved aside and its
 //! records are fetched again.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use foundation::disk_pool::{self, WriterClass};
+use foundation::instruments::REPAIRED_REPLICAS;
+use foundation::mutex::lock;
+use ordered::CollectOrdered;
 use protocol::{ErrorCode, Uuid};
 use rustix::io::Errno;
 use state::cluster::{Loss, NO_LEADER, Topic};
@@ -17,9 +20,6 @@ use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
 use crate::{LocalDir, Partition, PartitionKey, Partitions, RepairStage};
-use foundation::disk_pool::{self, WriterClass};
-use foundation::instruments::REPAIRED_REPLICAS;
-use foundation::mutex::lock;
 
 /// The most logs whose files one call of `check_files` checks.
 const FILE_CHECKS_MAX: usize = 1_000;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use state::cluster::Topic;
 use storage::TopicPartition;
 use tokio::sync::watch;
@@ -10,24 +12,25 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::log_repair::{is_damage, topic_partition};
-use foundation::mutex::lock;
 use crate::{PartitionKey, Partitions};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Opens logs again that failed to open for a reason that may pass, until `stop` changes. Sleeps while there are none.
-pub async fn run_open_retries(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    loop {
-        let due = async {
-            partitions.repairs.retry_due.notified().await;
-            sleep(RETRY_INTERVAL).await;
-        };
-        tokio::select! {
-            () = due => {}
-            _ = stop.changed() => return,
+pub fn run_open_retries(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        loop {
+            let due = async {
+                partitions.repairs.retry_due.notified().await;
+                sleep(RETRY_INTERVAL).await;
+            };
+            tokio::select! {
+                () = due => {}
+                _ = stop.changed() => return,
+            }
+            partitions.run_disk_work(Partitions::retry_opening).await;
         }
-        partitions.run_disk_work(Partitions::retry_opening).await;
-    }
+    })
 }
 
 impl Partitions {

@@ -7,6 +7,11 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use foundation::clock::wall_ms;
+use foundation::error::read_error_code;
+use foundation::instruments::Counter;
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use storage::{Damage, OffsetGap, ReadError, StorageError, Throttler, TopicPartition};
 use tokio::sync::{Notify, watch};
@@ -15,10 +20,6 @@ use tokio::time::sleep;
 use tracing::{error, warn};
 
 use super::log_repair::is_damage;
-use foundation::clock::wall_ms;
-use foundation::error::read_error_code;
-use foundation::instruments::Counter;
-use foundation::mutex::lock;
 use crate::{Partition, PartitionKey, Partitions};
 
 /// The delay between broker startup and the first pass.
@@ -174,12 +175,14 @@ impl Partitions {
 }
 
 /// Verifies the logs in the background until `stop` changes.
-pub async fn run_scrubber(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    let passes = run_passes(&partitions, stop.clone());
-    tokio::select! {
-        _ = async { tokio::join!(passes, verify_suspects(&partitions)) } => {}
-        _ = stop.changed() => {}
-    }
+pub fn run_scrubber(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let passes = run_passes(&partitions, stop.clone());
+        tokio::select! {
+            _ = async { tokio::join!(passes, verify_suspects(&partitions)) } => {}
+            _ = stop.changed() => {}
+        }
+    })
 }
 
 async fn run_passes(partitions: &Arc<Partitions>, stop: watch::Receiver<bool>) {

@@ -1,14 +1,14 @@
 //! Describes the scrubber and the repairs for the console.
 
-use ordered::CollectOrdered;
 use std::sync::atomic::Ordering;
 
+use foundation::instruments::REPAIRED_REPLICAS;
+use foundation::mutex::lock;
+use ordered::CollectOrdered;
 use serde::{Deserialize, Serialize};
 
 use super::scrubber::SCRUB_STATS;
 use crate::{PartitionKey, Partitions};
-use foundation::instruments::REPAIRED_REPLICAS;
-use foundation::mutex::lock;
 
 /// The most replicas that are named.
 const NAMED_MAX: usize = 50;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use config::BrokerConfig;
+use foundation::mutex::lock;
 use state::cluster::{Change, Image, Topic, changes};
 use tokio::time::Instant;
 use tracing::{error, warn};
 
-use config::BrokerConfig;
-use foundation::mutex::lock;
 use crate::registry::ANY_BROKER_EPOCH;
 use crate::{Partition, Partitions};
 

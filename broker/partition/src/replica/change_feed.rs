@@ -6,10 +6,9 @@
 use std::collections::HashSet;
 use std::sync::{Mutex, Weak};
 
+use foundation::mutex::lock;
 use protocol::Uuid;
 use tokio::sync::Notify;
-
-use foundation::mutex::lock;
 
 /// A topic id and partition index.
 pub type PartitionKey = (Uuid, i32);

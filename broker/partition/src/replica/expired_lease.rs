@@ -98,10 +98,10 @@ fn should_serve(offset: i64, end: i64, expired_ms: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use foundation::error::AppendRejection;
     use storage::AppendError;
 
     use super::*;
-    use foundation::error::AppendRejection;
     use crate::replica::tests::{KAFKA_DURABILITY, TOPIC, TestCluster};
     use crate::{AppendJob, ResponseIndex, append_batches, fixture};
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use foundation::mutex::lock;
 use protocol::ErrorCode;
 use state::cluster::NO_LEADER;
 
 use super::role::Role;
-use foundation::mutex::lock;
 use crate::{Partition, Partitions, TopicKey};
 
 impl Partitions {

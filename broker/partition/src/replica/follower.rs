@@ -6,6 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use foundation::clock::stamp_ms;
+use foundation::disk_pool::{self, InlineWritePermit, WriterClass};
+use foundation::mutex::lock;
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use state::cluster::{BrokerIncarnation, LogSummary, is_internal};
 use state::replica::{FollowerFetch, FollowerStep, LeaderResponse, PartitionFollower};
@@ -14,9 +18,6 @@ use tracing::{error, info, warn};
 
 use super::log_start::{UNSAVED_LOG_START, save_log_starts};
 use super::role::Role;
-use foundation::clock::stamp_ms;
-use foundation::disk_pool::{self, InlineWritePermit, WriterClass};
-use foundation::mutex::lock;
 use crate::flushing::flusher::FlushReason;
 use crate::{DurabilityResult, Partition};
 
@@ -73,22 +74,24 @@ pub async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec<Fetche
 }
 
 /// Flushes the logs in one group commit for each directory, and returns each result.
-pub async fn flush_all(partitions: &[Arc<Partition>]) -> Vec<DurabilityResult> {
-    let mut waits = Vec::with_capacity(partitions.len());
-    for partition in partitions {
-        waits.push(partition.durability_waiters.register(partition.log_end_offset()));
-    }
-    let mut unqueued: Vec<_> =
-        partitions.iter().filter(|partition| partition.queued_flushes.mark(FlushReason::Awaited)).collect();
-    while let Some(dir) = unqueued.first().map(|first| first.dir()) {
-        let in_dir: Vec<_> = unqueued.extract_if(.., |partition| Arc::ptr_eq(partition.dir(), dir)).collect();
-        dir.flusher.enqueue(FlushReason::Awaited, in_dir);
-    }
-    let mut flushed = Vec::with_capacity(waits.len());
-    for wait in waits {
-        flushed.push(wait.await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
-    }
-    flushed
+pub fn flush_all(partitions: &[Arc<Partition>]) -> BoxFuture<'_, Vec<DurabilityResult>> {
+    Box::pin(async move {
+        let mut waits = Vec::with_capacity(partitions.len());
+        for partition in partitions {
+            waits.push(partition.durability_waiters.register(partition.log_end_offset()));
+        }
+        let mut unqueued: Vec<_> =
+            partitions.iter().filter(|partition| partition.queued_flushes.mark(FlushReason::Awaited)).collect();
+        while let Some(dir) = unqueued.first().map(|first| first.dir()) {
+            let in_dir: Vec<_> = unqueued.extract_if(.., |partition| Arc::ptr_eq(partition.dir(), dir)).collect();
+            dir.flusher.enqueue(FlushReason::Awaited, in_dir);
+        }
+        let mut flushed = Vec::with_capacity(waits.len());
+        for wait in waits {
+            flushed.push(wait.await.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
+        }
+        flushed
+    })
 }
 
 impl FetchedPartition {

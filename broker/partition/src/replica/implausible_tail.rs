@@ -3,6 +3,7 @@
 //! It is elected only so that damaged replicas can fetch the rest from it. It appends nothing, because later records would
 //! hide the damage, and gives way as soon as a follower has salvaged the tail from its own old log (`broker/replication/src/repair.rs`).
 
+use foundation::mutex::lock;
 use protocol::ErrorCode;
 use state::replica::{FetchDecision, FollowerFetch};
 use storage::ImplausibleTail;
@@ -10,7 +11,6 @@ use tracing::error;
 
 use super::leader_state::LeaderState;
 use super::role::Role;
-use foundation::mutex::lock;
 use crate::Partition;
 
 pub(super) struct TailRepair {

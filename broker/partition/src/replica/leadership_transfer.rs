@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -35,16 +36,18 @@ impl Drop for LeadershipTransfer {
 impl Partitions {
     /// Prepares all led partitions for a controlled shutdown. Returns when the followers have caught up, or on
     /// timeout.
-    pub async fn prepare_controlled_shutdown(&self) {
-        self.shared.replication_queues.start_controlled_shutdown();
-        let is_replicated_leader = |partition: &Arc<Partition>| partition.is_leader() && partition.is_replicated();
-        let led: Vec<_> = self.all().into_iter().filter(is_replicated_leader).collect();
-        if !wait_for_followers(&led).await {
-            warn!(
-                "followers did not catch up before the leadership transfer; the latest records written with acks=1 \
+    pub fn prepare_controlled_shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.shared.replication_queues.start_controlled_shutdown();
+            let is_replicated_leader = |partition: &Arc<Partition>| partition.is_leader() && partition.is_replicated();
+            let led: Vec<_> = self.all().into_iter().filter(is_replicated_leader).collect();
+            if !wait_for_followers(&led).await {
+                warn!(
+                    "followers did not catch up before the leadership transfer; the latest records written with acks=1 \
                  may be lost"
-            );
-        }
+                );
+            }
+        })
     }
 }
 
@@ -74,10 +77,10 @@ async fn wait_for_followers(led: &[Arc<Partition>]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use foundation::error::AppendRejection;
     use storage::AppendError;
 
     use super::*;
-    use foundation::error::AppendRejection;
     use crate::replica::tests::{KAFKA_DURABILITY, TestCluster};
     use crate::{AppendJob, ResponseIndex, append_batches, fixture};
 

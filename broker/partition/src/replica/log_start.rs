@@ -10,13 +10,13 @@ use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use foundation::memory::blocking;
+use foundation::mutex::lock;
 use state::cluster::{NO_LEADER, PartitionState};
 use state::replica::PartitionFollower;
 use storage::{AppendError, StorageError};
 use tracing::{error, info};
 
-use foundation::memory::blocking;
-use foundation::mutex::lock;
 use crate::{FetchedPartition, Partition, Trim};
 
 /// What a follower reports instead of a log start offset that it has not saved or cannot trust, and what the leader assumes of

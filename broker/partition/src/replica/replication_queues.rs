@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use foundation::clock::Clock;
+use foundation::mutex::lock;
 use state::cluster::IsrChange;
 use tokio::sync::{Notify, watch};
 
-use foundation::clock::Clock;
-use foundation::mutex::lock;
 use crate::{Partition, PartitionKey};
 
 /// A leader's ISR proposal. [`Partition::on_isr_response`] must be called with its result.

@@ -5,6 +5,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, Weak};
 
+use foundation::mutex::lock;
 use protocol::ErrorCode;
 use state::cluster::{Image, IsrChange, NO_LEADER, PartitionState, Topic};
 use state::replica::{
@@ -15,7 +16,6 @@ use storage::StorageError;
 
 use super::leader_state::{CommitWaiter, CompletedWaiter, LeaderState, NewlyReadable};
 use super::log_start::UNSAVED_LOG_START;
-use foundation::mutex::lock;
 use crate::append::LeaderAppend;
 use crate::{AwaitedFollower, ChangeFeed, Partition, Trim};
 
@@ -126,12 +126,7 @@ impl Partition {
         Ok(())
     }
 
-    pub(crate) fn become_follower(
-        self: &Arc<Self>,
-        leader: i32,
-        leader_epoch: i32,
-        guard: TruncationGuard,
-    ) {
+    pub(crate) fn become_follower(self: &Arc<Self>, leader: i32, leader_epoch: i32, guard: TruncationGuard) {
         if let Role::Follower { leader: current_leader, follower } = &mut *lock(&self.role)
             && (*current_leader, follower.leader_epoch()) == (leader, leader_epoch)
         {
@@ -294,7 +289,7 @@ impl Partition {
     }
 
     /// Notifies the leader state and followers of an append, and registers `waiter` for the commit.
-    pub fn on_append(self: &Arc<Self>, append: &LeaderAppend, mut waiter: Option<CommitWaiter>) {
+    pub(super) fn on_append(self: &Arc<Self>, append: &LeaderAppend, mut waiter: Option<CommitWaiter>) {
         if append.new_bytes > 0 {
             self.feeds.notify(self.key());
         }

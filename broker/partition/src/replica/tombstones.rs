@@ -10,12 +10,12 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::{Duration, Instant};
 
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
 use protocol::records::{Batch, batches};
 use state::cluster::{Loss, NO_LEADER, PartitionState};
 use storage::PartitionLog;
 
-use foundation::clock::wall_ms;
-use foundation::mutex::lock;
 use crate::Partition;
 
 /// How long a replica waits for an intact one to take over from a damaged leader.

@@ -3,14 +3,14 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use config::TopicConfig;
+use foundation::clock::wall_ms;
+use foundation::mutex::lock;
 use state::cluster::{Image, Loss, PartitionBackup, PartitionId, TRANSACTIONS_TOPIC};
 use storage::{CompactionLimits, CompactionStats, LocalRetention, StorageError, Throttler};
 use tracing::{error, warn};
 
 use super::tier_exit::TieredMarker;
-use foundation::clock::wall_ms;
-use config::TopicConfig;
-use foundation::mutex::lock;
 use crate::Partition;
 
 const NOT_TIERED: i64 = -1;

@@ -5,10 +5,10 @@
 
 use archive::PartitionPoint;
 use bytes::Bytes;
+use foundation::clock::stamp_ms;
 use protocol::records::{BatchBuilder, EndTxnMarker, MarkerPosition, control_batch};
 use storage::{AppendError, StorageError};
 
-use foundation::clock::stamp_ms;
 use crate::Partition;
 
 /// Added to the restore point's leader epoch for the batches that the restore writes. The result is above any epoch of

@@ -1,11 +1,11 @@
 //! What a replica knows about its own log while and after its partition leaves tiered storage.
 
+use foundation::mutex::lock;
 use state::cluster::Image;
 use storage::StorageError;
 use tracing::warn;
 
 use super::backup_state::Fields;
-use foundation::mutex::lock;
 use crate::Partition;
 
 /// The outcome of the latest [`Partition::mark_tiered`].

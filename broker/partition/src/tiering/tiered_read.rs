@@ -4,6 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Poll, ready};
 
+use foundation::error::read_error_code;
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use protocol::records::{BatchBuilder, batches};
 use storage::AbortedTransaction;
@@ -11,11 +13,10 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tracing::{error, warn};
 
-use foundation::error::read_error_code;
 use crate::Partition;
 use crate::read::LogSlice;
-use crate::waiters::FetchWaiter;
 use crate::remote::{Activity, BlockRequest, RemoteStorage, find_max_timestamp, find_timestamp};
+use crate::waiters::FetchWaiter;
 
 /// Limits concurrent searches by time, each of which holds a block.
 static SEARCHES: Semaphore = Semaphore::const_new(3);
@@ -117,29 +118,33 @@ impl Partition {
 
     /// Returns the offset and timestamp of the first record at or after `timestamp`, in either tier. Without `timestamp`,
     /// finds the record with the largest timestamp.
-    pub async fn find_by_timestamp(
+    pub fn find_by_timestamp(
         self: Arc<Self>,
         timestamp: Option<i64>,
-    ) -> Result<Option<(i64, i64)>, ErrorCode> {
-        // Search the local log first, so that a segment that is evicted meanwhile is not missed in both tiers.
-        let local = Arc::clone(&self).find_local_by_timestamp(timestamp).await;
-        let local = local.map_err(|error| read_error_code(&self, &error))?;
-        let Some(tier) = self.tier() else { return Ok(local) };
-        let offsets = tier.start_offset..tier.end_offset.min(self.log().log_start_offset());
-        if offsets.is_empty() {
-            return Ok(local);
-        }
-        let (remote, _permit) = (self.remote()?, SEARCHES.acquire().await);
-        let search = async {
-            let timestamp = match timestamp {
-                Some(timestamp) => timestamp,
-                None => find_max_timestamp(&remote.archive, &tier, &offsets, local.map_or(-1, |(_, max)| max)).await?,
+    ) -> BoxFuture<'static, Result<Option<(i64, i64)>, ErrorCode>> {
+        Box::pin(async move {
+            // Search the local log first, so that a segment that is evicted meanwhile is not missed in both tiers.
+            let local = Arc::clone(&self).find_local_by_timestamp(timestamp).await;
+            let local = local.map_err(|error| read_error_code(&self, &error))?;
+            let Some(tier) = self.tier() else { return Ok(local) };
+            let offsets = tier.start_offset..tier.end_offset.min(self.log().log_start_offset());
+            if offsets.is_empty() {
+                return Ok(local);
+            }
+            let (remote, _permit) = (self.remote()?, SEARCHES.acquire().await);
+            let search = async {
+                let timestamp = match timestamp {
+                    Some(timestamp) => timestamp,
+                    None => {
+                        find_max_timestamp(&remote.archive, &tier, &offsets, local.map_or(-1, |(_, max)| max)).await?
+                    }
+                };
+                find_timestamp(&remote.archive, &tier, &offsets, timestamp).await
             };
-            find_timestamp(&remote.archive, &tier, &offsets, timestamp).await
-        };
-        search.await.map(|found| found.or(local)).map_err(|error| {
-            remote.problems.report(Activity::TieredReads, "", format!("{self}: {error}"));
-            ErrorCode::KAFKA_STORAGE_ERROR
+            search.await.map(|found| found.or(local)).map_err(|error| {
+                remote.problems.report(Activity::TieredReads, "", format!("{self}: {error}"));
+                ErrorCode::KAFKA_STORAGE_ERROR
+            })
         })
     }
 

@@ -1,13 +1,12 @@
 //! Authorization of consumer and follower fetches.
 
+use context::Context;
+use partition::TopicKey;
 use protocol::ErrorCode;
 use protocol::messages::FetchRequest;
 use protocol::messages::fetch::*;
 use protocol::wire::Records;
 use state::acl::{Operation, Resource};
-
-use context::Context;
-use partition::TopicKey;
 
 /// Requires `Read` on the topic, except of a broker that compares its replica with this one. It could fetch as a follower too.
 ///

@@ -4,18 +4,18 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use context::Context;
+use foundation::instruments::REPLICATED_OUT_BYTES;
+use partition::{FetchTarget, PartitionKey, PartitionRead, ReadLimits, TopicKey};
 use protocol::messages::FetchRequest;
 use protocol::messages::fetch::*;
 use protocol::{ErrorCode, Uuid};
+use replication::{FollowerSessionRequest, ReplicaThrottle, ReplicationSide, SentOffsets, SessionFetch};
 use state::cluster::BrokerIncarnation;
 use state::replica::{FetchDecision, FollowerFetch};
 use tokio::time::{Instant, timeout_at};
 
 use super::{FIRST_ID_VERSION, FIRST_SESSION_VERSION, add_current_leader, read_within_budget};
-use context::Context;
-use foundation::instruments::REPLICATED_OUT_BYTES;
-use partition::{FetchTarget, PartitionKey, PartitionRead, ReadLimits, TopicKey};
-use replication::{FollowerSessionRequest, ReplicaThrottle, ReplicationSide, SentOffsets, SessionFetch};
 
 /// A pending follower fetch.
 pub(super) struct PendingFollowerFetch {

@@ -1,9 +1,9 @@
 //! Fetch from follower (KIP-392): redirects a consumer to a replica in its own rack if the leader is in another.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use context::Context;
+use ordered::CollectOrdered;
 use partition::{FetchTarget, LogSlice, PartitionRead, TopicKey};
 
 /// No preferred read replica; this broker serves the partition.

@@ -1,10 +1,9 @@
 //! Adds the current leader to NOT_LEADER_OR_FOLLOWER errors, which saves producers a metadata request (KIP-951).
 
+use context::Context;
 use protocol::ErrorCode;
 use protocol::messages::ProduceResponse;
 use protocol::messages::produce::*;
-
-use context::Context;
 
 /// The first version with the current leader field.
 const FIRST_CURRENT_LEADER_VERSION: i16 = 10;

@@ -3,12 +3,11 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use protocol::ErrorCode;
-
 use context::Broker;
 use foundation::error::AppendFailure;
 use foundation::memory::{StateKind, blocking};
 use partition::Partition;
+use protocol::ErrorCode;
 
 /// When memory is short, idle producers expire after this long instead of `producer.id.expiration.ms`. The value is
 /// above the default `delivery.timeout.ms` of the Java client (2 minutes) and librdkafka (5 minutes), so an expired

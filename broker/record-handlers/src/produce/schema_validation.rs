@@ -1,5 +1,9 @@
 //! The Schema Registry's checks of produced batches.
 
+use context::Context;
+use foundation::error::AppendFailure;
+use foundation::panics::contained;
+use partition::AppendJob;
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::ProduceRequest;
@@ -7,10 +11,6 @@ use protocol::messages::produce::ProduceResponse;
 use state::cluster::SCHEMAS_TOPIC;
 
 use super::{partition_response_mut, set_error};
-use context::Context;
-use foundation::error::AppendFailure;
-use foundation::panics::contained;
-use partition::AppendJob;
 
 /// Rejects batches that fail schema validation, and direct writes to `_schemas` that would exceed the memory budget for
 /// long-lived state.

@@ -18,7 +18,17 @@ use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::authz::{AccessControl, Caller};
 use bytes::Bytes;
+use cluster::Cluster;
+use coordinator_runtime::GroupCoordinators;
+pub use envelope_codec::{RawRequest, encode_response};
+use foundation::error::CoordinatorLoadError;
+use foundation::mutex::lock;
+use foundation::panics::uncontained;
+use futures_util::future::BoxFuture;
+use loaded_state::LoadedState;
+use partition::Partition;
 use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
 use registry::{Outcome, Progress, Record, Response, Settings};
@@ -29,18 +39,7 @@ use storage::AppendError;
 use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
 use tokio::time::timeout;
 use tracing::warn;
-
-use access::authz::{AccessControl, Caller};
-use cluster::Cluster;
-use coordinator_runtime::GroupCoordinators;
-use foundation::error::CoordinatorLoadError;
-use foundation::mutex::lock;
-use foundation::panics::uncontained;
-use partition::Partition;
-use loaded_state::LoadedState;
 use work_queues::WorkQueues;
-
-pub use envelope_codec::{RawRequest, encode_response};
 pub use work_queues::internal_error;
 
 /// How long a request waits for a broker that can handle it. This is longer than a leader failover.
@@ -132,24 +131,26 @@ impl SchemaRegistry {
     }
 
     /// Handles a client's request, retrying until `REQUEST_TIMEOUT` elapses.
-    pub async fn handle(&self, raw_request: &RawRequest, caller: Caller<'_>) -> Response {
-        let mut images = self.cluster.applied_images();
-        let responded = async {
-            loop {
-                images.mark_unchanged();
-                if let Ok(response) = self.try_handle(raw_request, caller).await {
-                    return response;
+    pub fn handle<'a>(&'a self, raw_request: &'a RawRequest, caller: Caller<'a>) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            let mut images = self.cluster.applied_images();
+            let responded = async {
+                loop {
+                    images.mark_unchanged();
+                    if let Ok(response) = self.try_handle(raw_request, caller).await {
+                        return response;
+                    }
+                    // Retry after the backoff even if the metadata has not changed.
+                    let _ = timeout(RETRY_BACKOFF, images.changed()).await;
                 }
-                // Retry after the backoff even if the metadata has not changed.
-                let _ = timeout(RETRY_BACKOFF, images.changed()).await;
-            }
-        };
-        let unavailable = |_| {
-            let reason =
-                "The _schemas topic has no leader, its leader is unreachable, or it has too few in-sync replicas";
-            Response::error(500, 50004, reason)
-        };
-        timeout(REQUEST_TIMEOUT, responded).await.unwrap_or_else(unavailable)
+            };
+            let unavailable = |_| {
+                let reason =
+                    "The _schemas topic has no leader, its leader is unreachable, or it has too few in-sync replicas";
+                Response::error(500, 50004, reason)
+            };
+            timeout(REQUEST_TIMEOUT, responded).await.unwrap_or_else(unavailable)
+        })
     }
 
     async fn try_handle(&self, raw_request: &RawRequest, caller: Caller<'_>) -> Result<Response, RetryLater> {
@@ -183,18 +184,20 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER` if the caller should retry, or `REQUEST_TIMED_OUT`.
-    pub async fn handle_as_leader(
-        &self,
-        raw_request: &RawRequest,
-        caller: Caller<'_>,
-    ) -> Result<Response, ErrorCode> {
-        self.cluster.write_gate().pass().await.then_some(()).ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
-        let image = self.cluster.image();
-        let topic = image.topic(SCHEMAS_TOPIC).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-        let partition = self.cluster.partitions().leader_by_id(topic.id, 0)?;
-        let responded =
-            timeout(REQUEST_TIMEOUT, self.try_handle_as_leader(topic, &partition, raw_request, caller)).await;
-        responded.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?.map_err(|RetryLater| ErrorCode::NOT_LEADER_OR_FOLLOWER)
+    pub fn handle_as_leader<'a>(
+        &'a self,
+        raw_request: &'a RawRequest,
+        caller: Caller<'a>,
+    ) -> BoxFuture<'a, Result<Response, ErrorCode>> {
+        Box::pin(async move {
+            self.cluster.write_gate().pass().await.then_some(()).ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+            let image = self.cluster.image();
+            let topic = image.topic(SCHEMAS_TOPIC).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+            let partition = self.cluster.partitions().leader_by_id(topic.id, 0)?;
+            let responded =
+                timeout(REQUEST_TIMEOUT, self.try_handle_as_leader(topic, &partition, raw_request, caller)).await;
+            responded.map_err(|_| ErrorCode::REQUEST_TIMED_OUT)?.map_err(|RetryLater| ErrorCode::NOT_LEADER_OR_FOLLOWER)
+        })
     }
 
     /// Handles a request while `_schemas` does not exist. Only a write creates the topic.
@@ -441,14 +444,16 @@ impl SchemaRegistry {
     }
 
     /// Returns the current schemas, or `None` if this broker has no readable replica of `_schemas`.
-    pub async fn schemas(&self) -> Option<SchemaLookup> {
-        let image = self.cluster.image();
-        let topic = image.topic(SCHEMAS_TOPIC)?;
-        let partitions = self.cluster.partitions();
-        let partition = partitions.leader_by_id(topic.id, 0).ok().or_else(|| partitions.get_open(topic.id, 0))?;
-        let loaded = self.loaded(topic, Some(&partition));
-        loaded.catch_up(&partition).await.ok()?;
-        Some(SchemaLookup(loaded))
+    pub fn schemas(&self) -> BoxFuture<'_, Option<SchemaLookup>> {
+        Box::pin(async move {
+            let image = self.cluster.image();
+            let topic = image.topic(SCHEMAS_TOPIC)?;
+            let partitions = self.cluster.partitions();
+            let partition = partitions.leader_by_id(topic.id, 0).ok().or_else(|| partitions.get_open(topic.id, 0))?;
+            let loaded = self.loaded(topic, Some(&partition));
+            loaded.catch_up(&partition).await.ok()?;
+            Some(SchemaLookup(loaded))
+        })
     }
 
     /// Returns the registry state loaded from `topic`. The state is reset if the topic was recreated, its log was

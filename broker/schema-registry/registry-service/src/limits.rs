@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use foundation::error::AppendFailure;
+use foundation::memory::{Memory, StateAccount};
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use protocol::records::Batch;
 use registry::{MemoryLimits, Outcome, Progress, Registry, Request, Response};
@@ -10,8 +13,6 @@ use storage::spill::DecompressError;
 use tracing::warn;
 
 use super::SchemaRegistry;
-use foundation::error::AppendFailure;
-use foundation::memory::{Memory, StateAccount};
 
 /// Parsing, normalizing and comparing a schema need up to this many bytes of memory per byte of schema text.
 const PARSED_FACTOR: usize = 40;
@@ -56,22 +57,24 @@ impl SchemaRegistry {
     /// # Errors
     /// `POLICY_VIOLATION` if the records would exceed the state budget, or another error if their size cannot be
     /// determined.
-    pub async fn admit_direct_write(&self, batch: &Bytes) -> Result<(), AppendFailure> {
-        let memory = Arc::clone(self.cluster.memory());
-        if !memory.is_limited() {
-            return Ok(());
-        }
-        let _permit = self.decompression_permits.acquire().await;
-        let schemas = self.schemas().await.ok_or(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))?;
-        let batch = batch.clone();
-        let growth_bytes = foundation::panics::spawn_blocking(move || growth_bytes(&batch, &memory)).await;
-        let growth_bytes = growth_bytes.ok_or(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR))??;
-        if growth_bytes <= schemas.0.account.headroom().new_bytes {
-            return Ok(());
-        }
-        schemas.0.account.log_rejection();
-        let message = "no memory for more schemas; delete unused ones, or raise ottla.memory.limit";
-        Err(AppendFailure::new(ErrorCode::POLICY_VIOLATION, message))
+    pub fn admit_direct_write<'a>(&'a self, batch: &'a Bytes) -> BoxFuture<'a, Result<(), AppendFailure>> {
+        Box::pin(async move {
+            let memory = Arc::clone(self.cluster.memory());
+            if !memory.is_limited() {
+                return Ok(());
+            }
+            let _permit = self.decompression_permits.acquire().await;
+            let schemas = self.schemas().await.ok_or(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))?;
+            let batch = batch.clone();
+            let growth_bytes = foundation::panics::spawn_blocking(move || growth_bytes(&batch, &memory)).await;
+            let growth_bytes = growth_bytes.ok_or(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR))??;
+            if growth_bytes <= schemas.0.account.headroom().new_bytes {
+                return Ok(());
+            }
+            schemas.0.account.log_rejection();
+            let message = "no memory for more schemas; delete unused ones, or raise ottla.memory.limit";
+            Err(AppendFailure::new(ErrorCode::POLICY_VIOLATION, message))
+        })
     }
 }
 

@@ -3,6 +3,10 @@
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
+use foundation::error::CoordinatorLoadError;
+use foundation::memory::{Memory, StateAccount, StateKind};
+use foundation::panics;
+use partition::Partition;
 use protocol::Uuid;
 use protocol::records::{self, Batch};
 use protocol::wire::Records;
@@ -11,11 +15,6 @@ use storage::StorageError;
 use storage::spill::DecompressError;
 use tokio::sync::Mutex;
 use tracing::warn;
-
-use foundation::error::CoordinatorLoadError;
-use foundation::memory::{Memory, StateAccount, StateKind};
-use foundation::panics;
-use partition::Partition;
 
 /// The maximum bytes read from the log at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -165,13 +164,13 @@ fn apply_batch(
 
 #[cfg(test)]
 mod tests {
-    use registry::Outcome;
-
-    use super::*;
     use access::authz::{Caller, HTTP_API_KEY};
     use config::{ConfigInput, ConfigSource};
     use foundation::mutex::lock;
     use foundation::principal::Principal;
+    use registry::Outcome;
+
+    use super::*;
     use crate::RawRequest;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,7 +179,8 @@ mod tests {
         let set = vec!["listeners=PLAINTEXT://127.0.0.1:0".to_owned(), format!("log.dirs={}", dir.path().display())];
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
         let running = broker::start(source).await.unwrap();
-        let registry = crate::SchemaRegistry::new(Arc::clone(running.broker().cluster()), Arc::clone(running.broker().groups()));
+        let registry =
+            crate::SchemaRegistry::new(Arc::clone(running.broker().cluster()), Arc::clone(running.broker().groups()));
         let caller =
             Caller { principal: Principal::shared_anonymous(), host: [127, 0, 0, 1].into(), api_key: HTTP_API_KEY };
         let register = |name: &str| RawRequest {

@@ -1,9 +1,8 @@
 //! Authorizes access to a Schema Registry subject with the ACLs of the subject's topic.
 
+use access::authz::{AccessControl, Caller};
 use registry::{Operation as Action, Permission};
 use state::acl::{Operation, Resource};
-
-use access::authz::{AccessControl, Caller};
 
 /// Returns a subject's topic under the default naming strategy: `orders-value` belongs to `orders`. A subject named
 /// after a record type is treated as a topic of that name, so that prefixed ACLs can match it.

@@ -5,7 +5,13 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
+use access::authz::Caller;
 use bytes::Bytes;
+use config::{SchemaValidation, SubjectNameStrategy};
+use foundation::error::AppendFailure;
+use foundation::memory::Memory;
+use foundation::principal::Principal;
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use protocol::records::{Batch, Headers};
 use schemas::wire_format::{KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
@@ -14,11 +20,6 @@ use serde::de::DeserializeOwned;
 use storage::spill::DecompressError;
 
 use super::{RawRequest, SchemaRegistry};
-use access::authz::Caller;
-use config::{SchemaValidation, SubjectNameStrategy};
-use foundation::error::AppendFailure;
-use foundation::memory::Memory;
-use foundation::principal::Principal;
 
 /// The maximum number of rejected records that a Produce response lists individually.
 const REPORTED_RECORDS_MAX: usize = 100;
@@ -42,63 +43,67 @@ impl SchemaRegistry {
     ///
     /// # Errors
     /// `INVALID_RECORD`, with the reason for each rejected record.
-    pub async fn validate_batch(
-        &self,
-        topic: &str,
+    pub fn validate_batch<'a>(
+        &'a self,
+        topic: &'a str,
         validation: SchemaValidation,
-        batch: &Bytes,
+        batch: &'a Bytes,
         api_key: i16,
-    ) -> Result<(), AppendFailure> {
-        let extracted = {
-            // Limit concurrency, because a decompressed batch can be large.
-            let _permit = self.decompression_permits.acquire().await;
-            let (batch, memory) = (batch.clone(), Arc::clone(self.cluster.memory()));
-            foundation::panics::spawn_blocking(move || schema_references(&batch, validation, &memory)).await
-        };
-        let references = extracted.unwrap_or_else(|| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)))?;
-        let mut subjects: HashMap<SchemaId, Vec<String>> = HashMap::new();
-        let (mut associated, mut rejected) = (HashMap::new(), Vec::new());
-        for (index, part, id) in references {
-            if rejected.len() >= REPORTED_RECORDS_MAX {
-                break;
-            }
-            let Some(id) = id else {
-                rejected.push((index, Some(format!("the {} does not start with a schema id", part.name()))));
-                continue;
+    ) -> BoxFuture<'a, Result<(), AppendFailure>> {
+        Box::pin(async move {
+            let extracted = {
+                // Limit concurrency, because a decompressed batch can be large.
+                let _permit = self.decompression_permits.acquire().await;
+                let (batch, memory) = (batch.clone(), Arc::clone(self.cluster.memory()));
+                foundation::panics::spawn_blocking(move || schema_references(&batch, validation, &memory)).await
             };
-            let strategy = if part == RecordPart::Key { validation.keys } else { validation.values };
-            if strategy == Some(SubjectNameStrategy::Topic) && self.is_registered(topic, part.name(), id).await {
-                continue;
+            let references = extracted.unwrap_or_else(|| Err(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR)))?;
+            let mut subjects: HashMap<SchemaId, Vec<String>> = HashMap::new();
+            let (mut associated, mut rejected) = (HashMap::new(), Vec::new());
+            for (index, part, id) in references {
+                if rejected.len() >= REPORTED_RECORDS_MAX {
+                    break;
+                }
+                let Some(id) = id else {
+                    rejected.push((index, Some(format!("the {} does not start with a schema id", part.name()))));
+                    continue;
+                };
+                let strategy = if part == RecordPart::Key { validation.keys } else { validation.values };
+                if strategy == Some(SubjectNameStrategy::Topic) && self.is_registered(topic, part.name(), id).await {
+                    continue;
+                }
+                if let Entry::Vacant(unknown) = subjects.entry(id) {
+                    unknown.insert(self.subjects_for_schema(id, DEFAULT_CONTEXT, api_key).await?);
+                }
+                let is_match =
+                    |subject: &String| strategy.is_none_or(|strategy| part.matches_subject(strategy, topic, subject));
+                if subjects[&id].iter().any(is_match) {
+                    continue;
+                }
+                if let Entry::Vacant(unknown) = associated.entry((part, id)) {
+                    let follows_associations = strategy == Some(SubjectNameStrategy::Topic);
+                    unknown.insert(follows_associations && self.is_associated(topic, part, id, api_key).await?);
+                }
+                if !associated[&(part, id)] {
+                    rejected.push((
+                        index,
+                        Some(format!("the schema id of the {} is not registered for {topic}", part.name())),
+                    ));
+                }
             }
-            if let Entry::Vacant(unknown) = subjects.entry(id) {
-                unknown.insert(self.subjects_for_schema(id, DEFAULT_CONTEXT, api_key).await?);
+            if rejected.is_empty() {
+                return Ok(());
             }
-            let is_match =
-                |subject: &String| strategy.is_none_or(|strategy| part.matches_subject(strategy, topic, subject));
-            if subjects[&id].iter().any(is_match) {
-                continue;
-            }
-            if let Entry::Vacant(unknown) = associated.entry((part, id)) {
-                let follows_associations = strategy == Some(SubjectNameStrategy::Topic);
-                unknown.insert(follows_associations && self.is_associated(topic, part, id, api_key).await?);
-            }
-            if !associated[&(part, id)] {
-                rejected
-                    .push((index, Some(format!("the schema id of the {} is not registered for {topic}", part.name()))));
-            }
-        }
-        if rejected.is_empty() {
-            return Ok(());
-        }
-        let (_, first) = &rejected[0];
-        let message = format!(
-            "schema validation rejected records for {topic}: {}; use a Schema Registry serializer, or disable \
+            let (_, first) = &rejected[0];
+            let message = format!(
+                "schema validation rejected records for {topic}: {}; use a Schema Registry serializer, or disable \
              confluent.value.schema.validation and confluent.key.schema.validation",
-            first.as_deref().unwrap_or_default()
-        );
-        // Log the reason too, because librdkafka shows its users only the error code.
-        tracing::warn!("{message}");
-        Err(AppendFailure { code: ErrorCode::INVALID_RECORD, message: Some(message), records: rejected })
+                first.as_deref().unwrap_or_default()
+            );
+            // Log the reason too, because librdkafka shows its users only the error code.
+            tracing::warn!("{message}");
+            Err(AppendFailure { code: ErrorCode::INVALID_RECORD, message: Some(message), records: rejected })
+        })
     }
 
     /// Whether the schema is registered under a subject that is associated with the topic's keys or values.

@@ -4,14 +4,14 @@
 use std::collections::HashSet;
 use std::sync::Mutex;
 
+use foundation::mutex::lock;
+use foundation::panics::{self, Panicked};
 use registry::{Outcome, Response};
 use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 
 use super::RawRequest;
 use super::loaded_state::LoadedState;
-use foundation::mutex::lock;
-use foundation::panics::{self, Panicked};
 
 /// A request whose body or response exceeds this size goes to the `large` queue.
 const SMALL_BODY_MAX_BYTES: usize = 64 << 10;

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use client::ClientError;
+use cluster::LatencyClass;
 use coordinators::group::{GroupRequest, GroupResponse};
 use protocol::ErrorCode;
 use protocol::messages::DescribeGroupsRequest;
@@ -10,7 +11,6 @@ use serde::Deserialize;
 use state::cluster::OFFSETS_TOPIC;
 
 use super::{RetryLater, SchemaRegistry};
-use cluster::LatencyClass;
 
 /// The id and the protocol type of the Kafka group in which other registries elect their leader.
 const GROUP: &str = "schema-registry";

@@ -1,9 +1,8 @@
 //! The APIs of the controller listener (KIP-919): those that Kafka's controllers offer to admin clients.
 
+use context::ConnectionInfo;
 use protocol::api::Request;
 use protocol::messages::*;
-
-use context::ConnectionInfo;
 
 /// Envelope and Fetch are absent, although Kafka's controllers have them: Ottla's nodes use their own protocol on this
 /// listener.

@@ -6,6 +6,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use context::Broker;
+use context::{ConnectionInfo, Context, HandlerOutcome};
+use foundation::memory::{Frame, Memory, blocking};
+use foundation::panics::uncontained;
+use foundation::principal::Principal;
+use futures_util::future::BoxFuture;
 use protocol::ErrorCode;
 use protocol::api::{Message, Request};
 use protocol::frame::{encode_request, skip_response_header};
@@ -14,11 +20,6 @@ use protocol::wire::Decoder;
 use state::acl::{Operation, Resource};
 
 use super::{EncodedOutcome, ROUTES, start};
-use context::Broker;
-use context::{ConnectionInfo, Context, HandlerOutcome};
-use foundation::memory::{Frame, Memory, blocking};
-use foundation::panics::uncontained;
-use foundation::principal::Principal;
 
 const CLIENT_ID: &str = "ottla-console";
 /// The size of the length prefix of every request and response frame.
@@ -52,26 +53,28 @@ fn max_version<R: Request>() -> i16 {
 }
 
 /// Handles a request as if it had arrived on `connection`. Returns `None` if a client would get no response.
-pub async fn handle_internal_request(
-    broker: &Arc<Broker>,
-    connection: &Arc<ConnectionInfo>,
+pub fn handle_internal_request<'a>(
+    broker: &'a Arc<Broker>,
+    connection: &'a Arc<ConnectionInfo>,
     request: Bytes,
-) -> Option<Bytes> {
-    let frame = Frame { buffer_bytes: request.len(), bytes: request, permit: None };
-    let chunks = match uncontained(start(broker, connection, frame)).await {
-        EncodedOutcome::Respond(chunks) | EncodedOutcome::RespondAndClose(chunks) => chunks,
-        EncodedOutcome::Deferred(chunks) => uncontained(chunks).await,
-        EncodedOutcome::NoResponse | EncodedOutcome::Close => return None,
-    };
-    // Join the chunks into one buffer. The caller may hold it for a long time, so `concat_chunks` charges the copy to
-    // the broker's memory budget, or spills it to a file.
-    let mut response = match <[Bytes; 1]>::try_from(chunks) {
-        Ok([whole]) => whole,
-        Err(chunks) if chunks.is_empty() => return None,
-        Err(chunks) => concat_chunks(broker.memory(), chunks).ok()?,
-    };
-    response.advance(LENGTH_BYTES.min(response.len()));
-    Some(response)
+) -> BoxFuture<'a, Option<Bytes>> {
+    Box::pin(async move {
+        let frame = Frame { buffer_bytes: request.len(), bytes: request, permit: None };
+        let chunks = match uncontained(start(broker, connection, frame)).await {
+            EncodedOutcome::Respond(chunks) | EncodedOutcome::RespondAndClose(chunks) => chunks,
+            EncodedOutcome::Deferred(chunks) => uncontained(chunks).await,
+            EncodedOutcome::NoResponse | EncodedOutcome::Close => return None,
+        };
+        // Join the chunks into one buffer. The caller may hold it for a long time, so `concat_chunks` charges the copy to
+        // the broker's memory budget, or spills it to a file.
+        let mut response = match <[Bytes; 1]>::try_from(chunks) {
+            Ok([whole]) => whole,
+            Err(chunks) if chunks.is_empty() => return None,
+            Err(chunks) => concat_chunks(broker.memory(), chunks).ok()?,
+        };
+        response.advance(LENGTH_BYTES.min(response.len()));
+        Some(response)
+    })
 }
 
 fn concat_chunks(memory: &Memory, chunks: Vec<Bytes>) -> io::Result<Bytes> {

@@ -8,16 +8,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use context::api::{EncodedOutcome, log_dropped_response, log_malformed};
+use context::{Context, PagedFetch};
+use foundation::memory::{blocking, run_blocking_if};
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::{ApiVersionsRequest, ProduceRequest};
 use tracing::warn;
 
-use super::paging::{Cost, Layout, MeasureError, Pages, ResponseMerger};
 use super::Route;
-use context::api::{EncodedOutcome, log_dropped_response, log_malformed};
-use context::{Context, PagedFetch};
-use foundation::memory::{blocking, run_blocking_if};
+use super::paging::{Cost, Layout, MeasureError, Pages, ResponseMerger};
 
 /// A request up to this size has too few items to need much memory, so it is not measured.
 const UNMEASURED_MAX_BYTES: usize = 256;

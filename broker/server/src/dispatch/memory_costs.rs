@@ -3,12 +3,12 @@
 //!
 //! An API that is not listed here costs what `paging/message_walker.rs` estimates from the request alone, and is never paged.
 
+use context::Context;
+use foundation::memory::StateKind;
 use protocol::api::Request;
 use protocol::messages::*;
 
 use super::paging::ResponseCosts;
-use context::Context;
-use foundation::memory::StateKind;
 
 /// How much broker state a response includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,16 +4,16 @@ use std::collections::VecDeque;
 use std::iter::Peekable;
 
 use bytes::Bytes;
+use config::DeadLetterQueue;
 use coordinators::share::{DeadLetterCause, DeadLetters};
+use foundation::clock::stamp_ms;
+use foundation::memory::{Memory, blocking};
+use partition::VerifiedRead;
 use protocol::ErrorCode;
 use protocol::records::{Batch, BatchBuilder, Header, Record, batches};
 
 use super::super::leader::ShareLeader;
 use super::problem::Problem;
-use foundation::clock::stamp_ms;
-use config::DeadLetterQueue;
-use foundation::memory::{Memory, blocking};
-use partition::VerifiedRead;
 
 /// The size of one read of the originals, and the size beyond which a batch gets no further records.
 const TARGET_BYTES: usize = 512 << 10;

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::{Cluster, LatencyClass};
+use foundation::error::append_failure;
+use futures_util::future::BoxFuture;
+use partition::{AppendJob, ResponseIndex, append_batches};
 use protocol::messages::write_dead_letters::WriteDeadLettersRequest;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{ApiError, Image};
 use tokio::time::timeout;
 
 use super::problem::Problem;
-use cluster::{Cluster, LatencyClass};
-use foundation::error::append_failure;
-use partition::{AppendJob, ResponseIndex, append_batches};
 
 /// How long a write waits for replication. Each retry after a timeout may duplicate the records.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -87,22 +88,24 @@ pub(super) fn check(cluster: &Cluster, name: &str) -> Result<(), Problem> {
 ///
 /// # Errors
 /// As for a Produce request. After a timeout or a change of leader, the batch may still be committed.
-pub async fn append_dead_letters(cluster: &Cluster, request: WriteDeadLettersRequest) -> Result<(), ApiError> {
-    let (partitions, not_leader) = (cluster.partitions(), || default_error(ErrorCode::NOT_LEADER_OR_FOLLOWER));
-    let partition = partitions.leader_by_id(request.topic_id, request.partition).map_err(default_error)?;
-    if partition.is_internal() || !partitions.topic_config(partition.topic()).accepts_dead_letters {
-        return Err(ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "The topic is not a dead-letter topic."));
-    }
-    let job = AppendJob::new(Arc::clone(&partition), request.batch, ResponseIndex::default());
-    let appended = append_batches(vec![AppendJob { needs_flush: true, ..job }], true).await.pop();
-    let (_, committed) = appended.and_then(|job| job.result).ok_or_else(not_leader)?.map_err(|rejection| {
-        let failure = append_failure(&partition, &rejection);
-        api_error(failure.code, failure.message)
-    })?;
-    let committed = timeout(COMMIT_TIMEOUT, committed.ok_or_else(not_leader)?).await;
-    let committed = committed.map_err(|_| default_error(ErrorCode::REQUEST_TIMED_OUT))?;
-    committed.map_err(|_| not_leader())?.map_err(default_error)?;
-    partitions.may_acknowledge(&partition).then_some(()).ok_or_else(not_leader)
+pub fn append_dead_letters(cluster: &Cluster, request: WriteDeadLettersRequest) -> BoxFuture<'_, Result<(), ApiError>> {
+    Box::pin(async move {
+        let (partitions, not_leader) = (cluster.partitions(), || default_error(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        let partition = partitions.leader_by_id(request.topic_id, request.partition).map_err(default_error)?;
+        if partition.is_internal() || !partitions.topic_config(partition.topic()).accepts_dead_letters {
+            return Err(ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "The topic is not a dead-letter topic."));
+        }
+        let job = AppendJob::new(Arc::clone(&partition), request.batch, ResponseIndex::default());
+        let appended = append_batches(vec![AppendJob { needs_flush: true, ..job }], true).await.pop();
+        let (_, committed) = appended.and_then(|job| job.result).ok_or_else(not_leader)?.map_err(|rejection| {
+            let failure = append_failure(&partition, &rejection);
+            api_error(failure.code, failure.message)
+        })?;
+        let committed = timeout(COMMIT_TIMEOUT, committed.ok_or_else(not_leader)?).await;
+        let committed = committed.map_err(|_| default_error(ErrorCode::REQUEST_TIMED_OUT))?;
+        committed.map_err(|_| not_leader())?.map_err(default_error)?;
+        partitions.may_acknowledge(&partition).then_some(()).ok_or_else(not_leader)
+    })
 }
 
 fn api_error(code: ErrorCode, message: Option<String>) -> ApiError {

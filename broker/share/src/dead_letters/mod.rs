@@ -14,7 +14,12 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use cluster::Cluster;
+use config::DeadLetterQueue;
 use coordinators::share::{DeadLetters, ShareOperation};
+pub use destination::append_dead_letters;
+use foundation::mutex::lock;
+pub use resume::resume_dead_letters;
 use security::escape;
 use state::cluster::Image;
 use tokio::sync::Semaphore;
@@ -25,12 +30,6 @@ use self::destination::Destination;
 use self::problem::Problem;
 use super::leader::ShareLeader;
 use super::registry::SharePartitions;
-use cluster::Cluster;
-use config::DeadLetterQueue;
-use foundation::mutex::lock;
-
-pub use destination::append_dead_letters;
-pub use resume::resume_dead_letters;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// How long an error that a leader election would resolve is retried before it counts as a problem.

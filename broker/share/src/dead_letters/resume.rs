@@ -6,31 +6,34 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::LatencyClass;
 use coordinators::share::SharePartitionKey;
+use futures_util::future::BoxFuture;
 use protocol::messages::resume_dead_letters::ResumeDeadLettersRequest;
 use state::cluster::{Image, SHARE_STATE_TOPIC};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::super::registry::SharePartitions;
-use cluster::LatencyClass;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Sleeps until share groups are used, and then checks this broker's share coordinators periodically until `stop` changes.
-pub async fn resume_dead_letters(registry: Arc<SharePartitions>, mut stop: watch::Receiver<bool>) {
-    let mut images = registry.cluster.applied_images();
-    let work = async {
-        while images.wait_for(|image| image.topic(SHARE_STATE_TOPIC).is_some()).await.is_ok() {
-            Box::pin(remind_leaders(&registry)).await;
-            registry.dead_letters.forget_unconfigured(&registry.cluster.image());
-            sleep(CHECK_INTERVAL).await;
+pub fn resume_dead_letters(registry: Arc<SharePartitions>, mut stop: watch::Receiver<bool>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut images = registry.cluster.applied_images();
+        let work = async {
+            while images.wait_for(|image| image.topic(SHARE_STATE_TOPIC).is_some()).await.is_ok() {
+                Box::pin(remind_leaders(&registry)).await;
+                registry.dead_letters.forget_unconfigured(&registry.cluster.image());
+                sleep(CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = work => {}
+            _ = stop.changed() => {}
         }
-    };
-    tokio::select! {
-        () = work => {}
-        _ = stop.changed() => {}
-    }
+    })
 }
 
 /// Errors are ignored, because the next check repeats every reminder that is still needed.

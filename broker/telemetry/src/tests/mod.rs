@@ -5,11 +5,11 @@ mod payload;
 use std::collections::BTreeMap;
 use std::io::Write;
 
+use payload::{SumKind, delta, gauge, gauge_with_empty_and_integer_points, gauge_with_points, histogram, payload, sum};
 use protocol::records::compress;
 use state::cluster::{Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
 
 use super::*;
-use payload::{SumKind, delta, gauge, gauge_with_empty_and_integer_points, gauge_with_points, histogram, payload, sum};
 
 const ID: Uuid = Uuid([7; 16]);
 const BUDGET_BYTES: usize = 1 << 20;

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use protocol::{ErrorCode, Uuid};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -67,19 +68,25 @@ impl ShareConsumer {
     ///
     /// # Errors
     /// The coordinator's refusal, or the last error after retries.
-    pub async fn join(cluster: &Cluster, group_id: &str, topics: &[String]) -> Result<ShareConsumer, ClientError> {
-        let member = Arc::new(Member::new(cluster, group_id, topics));
-        Ok(ShareConsumer {
-            membership: Membership::join(&member).await?,
-            member,
-            topic_names: BTreeMap::new(),
-            idle: BTreeMap::new(),
-            busy: BTreeMap::new(),
-            requests: JoinSet::new(),
-            unsent: BTreeMap::new(),
-            received: Vec::new(),
-            failed: BTreeMap::new(),
-            retries: Retries::default(),
+    pub fn join<'a>(
+        cluster: &'a Cluster,
+        group_id: &'a str,
+        topics: &'a [String],
+    ) -> BoxFuture<'a, Result<ShareConsumer, ClientError>> {
+        Box::pin(async move {
+            let member = Arc::new(Member::new(cluster, group_id, topics));
+            Ok(ShareConsumer {
+                membership: Membership::join(&member).await?,
+                member,
+                topic_names: BTreeMap::new(),
+                idle: BTreeMap::new(),
+                busy: BTreeMap::new(),
+                requests: JoinSet::new(),
+                unsent: BTreeMap::new(),
+                received: Vec::new(),
+                failed: BTreeMap::new(),
+                retries: Retries::default(),
+            })
         })
     }
 
@@ -90,24 +97,30 @@ impl ShareConsumer {
     ///
     /// # Errors
     /// An error that is not retriable, or the last one after retries.
-    pub async fn poll(&mut self, max_records: i32, wait: Duration) -> Result<Vec<AcquiredRecord>, ClientError> {
-        let deadline = Instant::now() + wait;
-        while self.received.is_empty() {
-            self.membership.check()?;
-            if let Err(error) = self.start_fetches(max_records).await {
-                self.retries.after(error).await?;
+    pub fn poll(
+        &mut self,
+        max_records: i32,
+        wait: Duration,
+    ) -> BoxFuture<'_, Result<Vec<AcquiredRecord>, ClientError>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + wait;
+            while self.received.is_empty() {
+                self.membership.check()?;
+                if let Err(error) = self.start_fetches(max_records).await {
+                    self.retries.after(error).await?;
+                }
+                let next_try = deadline.min(Instant::now() + FETCH_WAIT);
+                if self.requests.is_empty() {
+                    tokio::time::sleep_until(next_try).await;
+                } else if let Ok(Err(error)) = timeout_at(next_try, self.receive()).await {
+                    self.retries.after(error).await?;
+                }
+                if Instant::now() >= deadline {
+                    break;
+                }
             }
-            let next_try = deadline.min(Instant::now() + FETCH_WAIT);
-            if self.requests.is_empty() {
-                tokio::time::sleep_until(next_try).await;
-            } else if let Ok(Err(error)) = timeout_at(next_try, self.receive()).await {
-                self.retries.after(error).await?;
-            }
-            if Instant::now() >= deadline {
-                break;
-            }
-        }
-        Ok(std::mem::take(&mut self.received))
+            Ok(std::mem::take(&mut self.received))
+        })
     }
 
     /// Buffers the verdict on a record.

@@ -1,5 +1,6 @@
 //! Finds the records whose objects are missing, have the wrong size, or are corrupt.
 
+use futures_util::future::BoxFuture;
 use ordered::OrderBy;
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
@@ -47,19 +48,21 @@ impl Archive {
     ///
     /// # Errors
     /// Also if the key of some records is not available.
-    pub async fn audit(&self, key: &PointKey) -> Result<Damage, ArchiveError> {
-        let read = async {
-            let point = self.point(&key.to_string()).await?;
-            let rows = self.partitions(&point).await?;
-            self.metadata(&point).await.map(|_| (point, rows))
-        };
-        let (point, rows) = match read.await {
-            Err(error) if error.is_damage() => {
-                return Ok(Damage { shared: Some(error.to_string()), ..Default::default() });
-            }
-            read => read?,
-        };
-        self.audit_rows(&key.generation, &point.ancestors, &rows).await
+    pub fn audit<'a>(&'a self, key: &'a PointKey) -> BoxFuture<'a, Result<Damage, ArchiveError>> {
+        Box::pin(async move {
+            let read = async {
+                let point = self.point(&key.to_string()).await?;
+                let rows = self.partitions(&point).await?;
+                self.metadata(&point).await.map(|_| (point, rows))
+            };
+            let (point, rows) = match read.await {
+                Err(error) if error.is_damage() => {
+                    return Ok(Damage { shared: Some(error.to_string()), ..Default::default() });
+                }
+                read => read?,
+            };
+            self.audit_rows(&key.generation, &point.ancestors, &rows).await
+        })
     }
 
     /// Like [`Archive::audit`], for any partitions of a generation.

@@ -1,5 +1,6 @@
 //! The generations and restore points in a bucket, and how the generations descend from each other.
 
+use futures_util::future::BoxFuture;
 use ordered::OrderBy;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,37 +27,41 @@ impl Archive {
         self.put_small(ObjectWriter::new(generation_key(name), None), generation).await
     }
 
-    pub async fn generation(&self, name: &str) -> Result<Generation, ArchiveError> {
-        self.get_small(&generation_key(name)).await
+    pub fn generation<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Generation, ArchiveError>> {
+        Box::pin(async move { self.get_small(&generation_key(name)).await })
     }
 
     /// Lists the generations that have a description.
-    pub async fn generation_names(&self) -> Result<Vec<String>, ArchiveError> {
-        let mut names = Vec::new();
-        let mut add = |object: ObjectInfo| {
-            let name = object.key.strip_prefix("generations/").filter(|name| generation_time_ms(name).is_some());
-            names.extend(name.map(str::to_owned));
-        };
-        self.bucket().list("generations", &mut add).await?;
-        Ok(names)
+    pub fn generation_names(&self) -> BoxFuture<'_, Result<Vec<String>, ArchiveError>> {
+        Box::pin(async move {
+            let mut names = Vec::new();
+            let mut add = |object: ObjectInfo| {
+                let name = object.key.strip_prefix("generations/").filter(|name| generation_time_ms(name).is_some());
+                names.extend(name.map(str::to_owned));
+            };
+            self.bucket().list("generations", &mut add).await?;
+            Ok(names)
+        })
     }
 
     /// Lists the restore points of one generation, oldest first.
-    pub async fn points(&self, generation: &str) -> Result<Vec<PointKey>, ArchiveError> {
-        self.points_below(&format!("points/{generation}")).await
+    pub fn points<'a>(&'a self, generation: &'a str) -> BoxFuture<'a, Result<Vec<PointKey>, ArchiveError>> {
+        Box::pin(async move { self.points_below(&format!("points/{generation}")).await })
     }
 
     /// Lists the generations and their restore points. Keys that Ottla did not write are ignored.
-    pub async fn catalog(&self) -> Result<Catalog, ArchiveError> {
-        let mut catalog = Catalog::default();
-        catalog.generations.extend(self.generation_names().await?.into_iter().map(|name| (name, Vec::new())));
-        for point in self.points_below("points").await? {
-            catalog.generations.entry(point.generation.clone()).or_default().push(point);
-        }
-        for (name, points) in &catalog.generations {
-            catalog.descriptions.insert(name.clone(), self.description(name, points).await?);
-        }
-        Ok(catalog)
+    pub fn catalog(&self) -> BoxFuture<'_, Result<Catalog, ArchiveError>> {
+        Box::pin(async move {
+            let mut catalog = Catalog::default();
+            catalog.generations.extend(self.generation_names().await?.into_iter().map(|name| (name, Vec::new())));
+            for point in self.points_below("points").await? {
+                catalog.generations.entry(point.generation.clone()).or_default().push(point);
+            }
+            for (name, points) in &catalog.generations {
+                catalog.descriptions.insert(name.clone(), self.description(name, points).await?);
+            }
+            Ok(catalog)
+        })
     }
 
     async fn points_below(&self, directory: &str) -> Result<Vec<PointKey>, ArchiveError> {

@@ -1,5 +1,6 @@
 //! Deletes a whole generation, and describes what that would cost.
 
+use futures_util::future::BoxFuture;
 use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,41 +28,53 @@ impl Archive {
     ///
     /// # Errors
     /// Also if a cluster or a topic is being restored from the generation.
-    pub async fn delete_generation(&self, generation: &str, now_ms: i64) -> Result<SweepReport, ArchiveError> {
-        let (mut catalog, mut report) = (self.catalog().await?, SweepReport::default());
-        self.refuse_running_restores(&catalog, generation, now_ms).await?;
-        let descendants = self.descendants(&catalog, generation, now_ms).await?;
-        // Descendants that have a complete restore point of their own use only slices.
-        let abandoned = Deletion::Abandoned { is_used: descendants.known.iter().any(Descendant::is_restoring) };
-        self.delete_points(catalog.points(generation), &|_| abandoned, &mut report).await?;
-        let shared_reason = |key: &str| shared_point_number(key).map(|_| abandoned);
-        self.delete_objects(&format!("shared/{generation}"), &shared_reason, &mut report).await?;
-        self.delete_slices(generation, &|slice| Deletion::Abandoned { is_used: descendants.need(slice) }, &mut report)
+    pub fn delete_generation<'a>(
+        &'a self,
+        generation: &'a str,
+        now_ms: i64,
+    ) -> BoxFuture<'a, Result<SweepReport, ArchiveError>> {
+        Box::pin(async move {
+            let (mut catalog, mut report) = (self.catalog().await?, SweepReport::default());
+            self.refuse_running_restores(&catalog, generation, now_ms).await?;
+            let descendants = self.descendants(&catalog, generation, now_ms).await?;
+            // Descendants that have a complete restore point of their own use only slices.
+            let abandoned = Deletion::Abandoned { is_used: descendants.known.iter().any(Descendant::is_restoring) };
+            self.delete_points(catalog.points(generation), &|_| abandoned, &mut report).await?;
+            let shared_reason = |key: &str| shared_point_number(key).map(|_| abandoned);
+            self.delete_objects(&format!("shared/{generation}"), &shared_reason, &mut report).await?;
+            self.delete_slices(
+                generation,
+                &|slice| Deletion::Abandoned { is_used: descendants.need(slice) },
+                &mut report,
+            )
             .await?;
-        catalog.generations.remove(generation);
-        let ancestors = catalog.descriptions.remove(generation).unwrap_or_default().ancestors;
-        self.sweep_deleted(&catalog, &ancestors, now_ms, &mut report).await?;
-        // The description goes last, so that an interrupted deletion can be repeated.
-        self.remove_unused_generation(generation).await?;
-        Ok(report)
+            catalog.generations.remove(generation);
+            let ancestors = catalog.descriptions.remove(generation).unwrap_or_default().ancestors;
+            self.sweep_deleted(&catalog, &ancestors, now_ms, &mut report).await?;
+            // The description goes last, so that an interrupted deletion can be repeated.
+            self.remove_unused_generation(generation).await?;
+            Ok(report)
+        })
     }
 
     /// Returns the generations that use slices of `generation`.
-    pub async fn dependents(
-        &self,
-        catalog: &Catalog,
-        generation: &str,
+    pub fn dependents<'a>(
+        &'a self,
+        catalog: &'a Catalog,
+        generation: &'a str,
         now_ms: i64,
-    ) -> Result<Vec<String>, ArchiveError> {
-        let (descendants, mut names) = (self.descendants(catalog, generation, now_ms).await?, BTreeSet::new());
-        let mut add = |object: ObjectInfo| {
-            let Some(slice) = SliceKey::parse(&object.key) else { return };
-            names.extend(descendants.known.iter().filter(|other| other.needs(&slice)).map(|other| &other.name));
-        };
-        if !descendants.known.is_empty() {
-            self.bucket().list(&format!("slices/{generation}"), &mut add).await?;
-        }
-        Ok(names.into_iter().cloned().collect())
+    ) -> BoxFuture<'a, Result<Vec<String>, ArchiveError>> {
+        Box::pin(async move {
+            let (descendants, mut names) = (self.descendants(catalog, generation, now_ms).await?, BTreeSet::new());
+            let mut add = |object: ObjectInfo| {
+                let Some(slice) = SliceKey::parse(&object.key) else { return };
+                names.extend(descendants.known.iter().filter(|other| other.needs(&slice)).map(|other| &other.name));
+            };
+            if !descendants.known.is_empty() {
+                self.bucket().list(&format!("slices/{generation}"), &mut add).await?;
+            }
+            Ok(names.into_iter().cloned().collect())
+        })
     }
 
     /// Returns how many objects a generation has. The number of a running cluster keeps changing.

@@ -2,6 +2,7 @@
 
 use bucket::ObjectInfo;
 use deletion::Deletion;
+use futures_util::future::BoxFuture;
 
 use crate::block::ObjectWriter;
 use crate::error::ArchiveError;
@@ -60,9 +61,11 @@ impl Archive {
     }
 
     /// Removes the description of a generation, unless it has a restore point.
-    pub async fn remove_unused_generation(&self, name: &str) -> Result<(), ArchiveError> {
-        let reason = Deletion::Abandoned { is_used: !self.catalog().await?.points(name).is_empty() };
-        Ok(self.bucket().delete(Vec::from_iter(reason.is_safe().then(|| generation_key(name)))).await?)
+    pub fn remove_unused_generation<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ArchiveError>> {
+        Box::pin(async move {
+            let reason = Deletion::Abandoned { is_used: !self.catalog().await?.points(name).is_empty() };
+            Ok(self.bucket().delete(Vec::from_iter(reason.is_safe().then(|| generation_key(name)))).await?)
+        })
     }
 
     /// Stores `object`, which must have a new key, only while `test` runs. Nothing can refer to it afterwards.

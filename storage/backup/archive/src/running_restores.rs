@@ -5,6 +5,7 @@
 //! neither damage nor an encryption key hides a restore.
 
 use bucket::ObjectInfo;
+use futures_util::future::BoxFuture;
 
 use crate::block::ObjectWriter;
 use crate::catalog::Catalog;
@@ -14,37 +15,46 @@ use crate::store::Archive;
 
 impl Archive {
     /// Keeps `source` until `generation` has a complete restore point after `point_number`.
-    pub async fn mark_restore(&self, generation: &str, point_number: u64, source: &str) -> Result<(), ArchiveError> {
-        if source == generation {
-            return Ok(());
-        }
-        self.put_small(ObjectWriter::new(restore_marker_key(generation, point_number, source), None), &source).await
+    pub fn mark_restore<'a>(
+        &'a self,
+        generation: &'a str,
+        point_number: u64,
+        source: &'a str,
+    ) -> BoxFuture<'a, Result<(), ArchiveError>> {
+        Box::pin(async move {
+            if source == generation {
+                return Ok(());
+            }
+            self.put_small(ObjectWriter::new(restore_marker_key(generation, point_number, source), None), &source).await
+        })
     }
 
     /// Fails if the cluster of another generation is restoring from `source`, or has not backed up what it restored.
-    pub async fn refuse_running_restores(
-        &self,
-        catalog: &Catalog,
-        source: &str,
+    pub fn refuse_running_restores<'a>(
+        &'a self,
+        catalog: &'a Catalog,
+        source: &'a str,
         now_ms: i64,
-    ) -> Result<(), ArchiveError> {
-        let descendants = self.descendants(catalog, source, now_ms).await?;
-        let is_incomplete = |name: &&String| catalog.points(name).iter().all(|point| point.is_partial);
-        let known = descendants.known.iter().map(|descendant| &descendant.name);
-        let problem = if let Some(name) = self.restoring_generation(catalog, source).await? {
-            format!(
-                "generation {name} is restoring a topic from {source}; let its cluster finish that and run `ottla backup \
+    ) -> BoxFuture<'a, Result<(), ArchiveError>> {
+        Box::pin(async move {
+            let descendants = self.descendants(catalog, source, now_ms).await?;
+            let is_incomplete = |name: &&String| catalog.points(name).iter().all(|point| point.is_partial);
+            let known = descendants.known.iter().map(|descendant| &descendant.name);
+            let problem = if let Some(name) = self.restoring_generation(catalog, source).await? {
+                format!(
+                    "generation {name} is restoring a topic from {source}; let its cluster finish that and run `ottla backup \
                  now`, or delete {name} first if no cluster will write to it again"
-            )
-        } else if let Some(name) = known.chain(&descendants.unknown).find(is_incomplete) {
-            format!(
-                "generation {name} was restored from {source} and has no complete restore point of its own yet; wait for \
+                )
+            } else if let Some(name) = known.chain(&descendants.unknown).find(is_incomplete) {
+                format!(
+                    "generation {name} was restored from {source} and has no complete restore point of its own yet; wait for \
                  one, or delete {name} first"
-            )
-        } else {
-            return Ok(());
-        };
-        Err(ArchiveError::NoPoint(problem))
+                )
+            } else {
+                return Ok(());
+            };
+            Err(ArchiveError::NoPoint(problem))
+        })
     }
 
     /// Finds a generation with a marker for `source` that still counts.

@@ -1,5 +1,6 @@
 //! Typed, verified reads and writes of a bucket's objects.
 
+use futures_util::future::BoxFuture;
 use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -109,12 +110,12 @@ impl Archive {
         self.put_small(self.writer(key.to_string()), point).await
     }
 
-    pub async fn point(&self, key: &str) -> Result<RestorePoint, ArchiveError> {
-        self.get_small(key).await
+    pub fn point<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<RestorePoint, ArchiveError>> {
+        Box::pin(async move { self.get_small(key).await })
     }
 
-    pub async fn metadata(&self, point: &RestorePoint) -> Result<Vec<Record>, ArchiveError> {
-        self.document(&point.metadata).await
+    pub fn metadata<'a>(&'a self, point: &'a RestorePoint) -> BoxFuture<'a, Result<Vec<Record>, ArchiveError>> {
+        Box::pin(async move { self.document(&point.metadata).await })
     }
 
     /// Returns the names of a point's topics by ID.
@@ -128,18 +129,22 @@ impl Archive {
     }
 
     /// Reads the batches of an extent of level 0.
-    pub async fn records(&self, extent: &Extent) -> Result<RecordBlock, ArchiveError> {
-        let block = RecordBlock::decode(&extent.block.key, self.payload(&extent.block).await?)?;
-        Ok(block.select(&extent.offsets, usize::MAX, true))
+    pub fn records<'a>(&'a self, extent: &'a Extent) -> BoxFuture<'a, Result<RecordBlock, ArchiveError>> {
+        Box::pin(async move {
+            let block = RecordBlock::decode(&extent.block.key, self.payload(&extent.block).await?)?;
+            Ok(block.select(&extent.offsets, usize::MAX, true))
+        })
     }
 
-    pub async fn manifest(&self, block: &BlockRef) -> Result<Arc<Manifest>, ArchiveError> {
-        let manifest = match self.cached_manifest(block) {
-            Some(manifest) => manifest,
-            None => Arc::new(self.download_manifest(block).await?),
-        };
-        self.cache_manifest(block, Arc::clone(&manifest));
-        Ok(manifest)
+    pub fn manifest<'a>(&'a self, block: &'a BlockRef) -> BoxFuture<'a, Result<Arc<Manifest>, ArchiveError>> {
+        Box::pin(async move {
+            let manifest = match self.cached_manifest(block) {
+                Some(manifest) => manifest,
+                None => Arc::new(self.download_manifest(block).await?),
+            };
+            self.cache_manifest(block, Arc::clone(&manifest));
+            Ok(manifest)
+        })
     }
 
     /// Reads a manifest from the bucket, even if it is cached.

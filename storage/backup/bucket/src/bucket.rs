@@ -105,27 +105,31 @@ impl Bucket {
     }
 
     /// Atomically writes the concatenation of `parts`. The object is durable on return.
-    pub async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), BucketError> {
-        self.check_writable(key)?;
-        let size_bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
-        let attempt = || self.shared.store.put(key, &parts);
-        let upload = self.request(|counts| counts.puts += 1, &attempt);
-        if size_bytes < LARGE_UPLOAD_BYTES { upload.await } else { self.shared.uploads.run(upload).await }?;
-        self.counts().uploaded_bytes += size_bytes;
-        Ok(())
+    pub fn put<'a>(&'a self, key: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
+        Box::pin(async move {
+            self.check_writable(key)?;
+            let size_bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
+            let attempt = || self.shared.store.put(key, &parts);
+            let upload = self.request(|counts| counts.puts += 1, &attempt);
+            if size_bytes < LARGE_UPLOAD_BYTES { upload.await } else { self.shared.uploads.run(upload).await }?;
+            self.counts().uploaded_bytes += size_bytes;
+            Ok(())
+        })
     }
 
     /// Reads the part of `range` that lies within the object. An empty range makes no request.
-    pub async fn get(&self, key: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
-        check_key(key)?;
-        // Stores parse positions as signed numbers.
-        let range = range.start..range.end.min(i64::MAX as u64);
-        if range.is_empty() {
-            return Ok(Bytes::new());
-        }
-        let bytes = self.request(|counts| counts.gets += 1, &|| self.shared.store.get(key, range.clone())).await?;
-        self.counts().downloaded_bytes += bytes.len() as u64;
-        Ok(bytes)
+    pub fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> BoxFuture<'a, Result<Bytes, BucketError>> {
+        Box::pin(async move {
+            check_key(key)?;
+            // Stores parse positions as signed numbers.
+            let range = range.start..range.end.min(i64::MAX as u64);
+            if range.is_empty() {
+                return Ok(Bytes::new());
+            }
+            let bytes = self.request(|counts| counts.gets += 1, &|| self.shared.store.get(key, range.clone())).await?;
+            self.counts().downloaded_bytes += bytes.len() as u64;
+            Ok(bytes)
+        })
     }
 
     /// Visits every object below `directory`, in any order. A trailing slash is optional, and `""` lists everything.
@@ -173,13 +177,15 @@ impl Bucket {
     }
 
     /// Deletes objects in any order. A missing key is not an error. After a failure, any subset may have been deleted.
-    pub async fn delete(&self, keys: Vec<String>) -> Result<(), BucketError> {
-        keys.iter().try_for_each(|key| self.check_writable(key))?;
-        let per_request = self.shared.store.keys_per_delete();
-        for round in keys.chunks(per_request.max(CONCURRENT_SINGLE_DELETES)) {
-            self.delete_concurrently(round, per_request).await?;
-        }
-        Ok(())
+    pub fn delete(&self, keys: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+        Box::pin(async move {
+            keys.iter().try_for_each(|key| self.check_writable(key))?;
+            let per_request = self.shared.store.keys_per_delete();
+            for round in keys.chunks(per_request.max(CONCURRENT_SINGLE_DELETES)) {
+                self.delete_concurrently(round, per_request).await?;
+            }
+            Ok(())
+        })
     }
 
     fn delete_concurrently<'a>(&'a self, keys: &'a [String], per_request: usize) -> Request<'a, Vec<()>> {

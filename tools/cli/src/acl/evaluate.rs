@@ -67,8 +67,9 @@ fn allows(entry: &AccessControlEntry, operation: Operation) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use toolkit::admin::acls::{Pattern, Resource, ResourcePattern};
+
+    use super::*;
 
     fn acl(principal: &str, host: &str, operation: Operation, permission: Permission) -> AclBinding {
         let pattern =

@@ -11,13 +11,6 @@ use protocol::ErrorCode;
 use security::escape::{self, ShellOperand, ShellOption, ShellWord};
 use serde::Serialize;
 use serde_json::json;
-
-use self::evaluate::{AccessRequest, Decision, evaluate};
-pub(crate) use self::syntax::short_principal;
-use self::syntax::{
-    OperationList, OperationOrRole, format_operation, format_principal, format_resource_pattern, parse_operation_list,
-    parse_operation_or_role, parse_resource_pattern, principal,
-};
 use toolkit::admin::acls::{
     self, AccessControlEntry, AclBinding, AclFilter, Operation, Pattern, Permission, Resource, ResourcePattern,
     WILDCARD,
@@ -25,9 +18,16 @@ use toolkit::admin::acls::{
 use toolkit::admin::configs::{self, ResourceType, source};
 use toolkit::admin::nodes;
 use toolkit::error::{Failure, Outcome};
-use crate::static_users;
 use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, Results, print_as};
+
+use self::evaluate::{AccessRequest, Decision, evaluate};
+pub(crate) use self::syntax::short_principal;
+use self::syntax::{
+    OperationList, OperationOrRole, format_operation, format_principal, format_resource_pattern, parse_operation_list,
+    parse_operation_or_role, parse_resource_pattern, principal,
+};
+use crate::static_users;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {

@@ -1,8 +1,8 @@
 //! Parses and formats users, operations and resources in command-line syntax: `alice`, `produce`, `topic:orders-*`.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
+use ordered::CollectOrdered;
 use toolkit::admin::acls::{CLUSTER_NAME, Operation, Pattern, Resource, ResourcePattern, WILDCARD};
 
 /// The resource types, in the order in which error messages list them.

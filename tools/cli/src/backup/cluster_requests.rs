@@ -11,11 +11,11 @@ use client::{ClientError, Cluster, Connection, Retries, StartOffset, TopicMetada
 use protocol::ErrorCode;
 use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
 use tokio::time::sleep;
-
-use super::progress::Progress;
 use toolkit::admin::configs::topic_overrides;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_result};
+
+use super::progress::Progress;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const HOLD_KEY: &str = "ottla.retention.hold.until";

@@ -6,7 +6,6 @@ use archive::{Archive, ArchiveError, Catalog, generation_time_ms};
 use clap::Args;
 use client::health::{duration, size};
 use tokio::time::sleep;
-
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_result};

@@ -2,7 +2,6 @@
 
 use archive::{Archive, PointKey, format_time};
 use serde::Serialize;
-
 use toolkit::error::{Outcome, add_failure};
 use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, or_empty, print_as};

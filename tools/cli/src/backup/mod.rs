@@ -14,13 +14,12 @@ use archive::{Archive, ArchiveError, KeyRing};
 use bucket::Bucket;
 use clap::{Args, Subcommand};
 use client::Target;
-
-use toolkit::CLIENT_ID;
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::OutputArgs;
 pub(crate) use cluster_requests::status;
 use cluster_requests::{NowArgs, RestoreTopicArgs};
 use delete::DeleteArgs;
+use toolkit::CLIENT_ID;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::OutputArgs;
 
 const BUCKET_VARIABLE: &str = "OTTLA_BUCKET";
 const KEY_FILE_VARIABLE: &str = "OTTLA_BUCKET_ENCRYPTION_KEY_FILE";

@@ -3,10 +3,10 @@
 use archive::{Archive, DamagedRecords, PointKey, Verification, format_time};
 use client::health::size;
 use serde_json::json;
-
-use super::progress::Progress;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{Format, OutputArgs, print_line, print_result};
+
+use super::progress::Progress;
 
 pub(super) async fn run(archive: &Archive, key: &PointKey, output: OutputArgs) -> Outcome {
     let (mut progress, mut damage) = (None, Vec::new());

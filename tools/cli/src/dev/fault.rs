@@ -7,7 +7,6 @@ use dev_cluster::URL_VARIABLE;
 use http_client::{HttpLimits, HttpRequest, HttpUrl, http_request, percent_encoded};
 use serde::Serialize;
 use serde_json::{Value, json};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Table;
 use toolkit::terminal_output::{Format, OutputArgs, print_as};

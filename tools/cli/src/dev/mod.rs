@@ -6,7 +6,6 @@ use std::ffi::OsString;
 
 use clap::{Args, value_parser};
 use dev_cluster::{DevConfig, InitialTopic};
-
 use toolkit::value_parsers::{config_entry, key_value};
 
 #[derive(Debug, Args)]

@@ -11,11 +11,11 @@ use protocol::ErrorCode;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse, MetadataResponseBroker};
 use security::ClientSecurity;
 use tokio::time::timeout;
+use toolkit::CLIENT_ID;
 
 use super::connectivity::{self, ConnectivityError, ReachedBroker};
 use super::report::Finding;
 use super::tls_sasl;
-use toolkit::CLIENT_ID;
 use crate::health::Membership;
 use crate::quorum_loss::RESIGN_TIME;
 

@@ -9,9 +9,9 @@ use client::Socket;
 use security::ClientSecurity;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
+use toolkit::CLIENT_ID;
 
 use super::detect_protocol::{self, DetectedProtocol, connect};
-use toolkit::CLIENT_ID;
 
 /// The maximum number of resolved addresses to try per host name.
 const ADDRESSES_MAX: usize = 8;

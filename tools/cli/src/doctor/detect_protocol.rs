@@ -18,7 +18,6 @@ use protocol::wire::Decoder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
 use toolkit::CLIENT_ID;
 
 /// The largest plausible ApiVersions response. Kafka's is about a kilobyte.

@@ -11,11 +11,11 @@ use protocol::messages::describe_log_dirs::DescribeLogDirsRequest;
 use protocol::messages::metadata::{MetadataResponse, MetadataResponsePartition};
 use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
 use tokio::time::timeout;
-
-use super::advertised::ConnectedBroker;
 use toolkit::CLIENT_ID;
 use toolkit::admin::groups::SHARE;
 use toolkit::admin::{api_versions, is_ottla, partial_queries, share_groups};
+
+use super::advertised::ConnectedBroker;
 use crate::health::{Membership, min_isrs};
 
 /// The maximum number of groups to check for lag. Each takes several requests.

@@ -15,7 +15,6 @@ mod report;
 mod round_trip;
 mod tls_sasl;
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
@@ -23,8 +22,8 @@ use std::time::Duration;
 use clap::Args;
 use client::Target;
 use client::health::LAG_THRESHOLD;
-
 use connectivity::{ReachedBroker, format_addresses};
+use ordered::CollectOrdered;
 use report::{Finding, Report};
 use toolkit::error::Outcome;
 use toolkit::terminal_output::OutputArgs;

@@ -2,20 +2,20 @@
 //!
 //! The cluster ID does not show that: nodes with the same `CLUSTER_ID`, and copies of a cluster, share it.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::Connection;
+use ordered::CollectOrdered;
 use protocol::Uuid;
 use protocol::messages::describe_quorum::{RequestedPartitionData, RequestedTopicData};
 use protocol::messages::{DescribeClusterRequest, DescribeQuorumRequest, MetadataRequest};
 use security::ClientSecurity;
 use tokio::time::{sleep, timeout};
+use toolkit::CLIENT_ID;
 
 use super::report::Finding;
-use toolkit::CLIENT_ID;
 
 /// A difference must last for this many comparisons, because the cluster may be changing.
 const ATTEMPTS: usize = 3;

@@ -1,7 +1,6 @@
 //! Prints the findings of `ottla doctor`, one line each or as JSON.
 
 pub(super) use client::health::{Finding, Level};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
 

@@ -10,10 +10,10 @@ use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use protocol::records::Codec;
 use tokio::time::timeout;
-
-use super::report::Finding;
 use toolkit::admin::topics::{self, BROKER_DEFAULT};
 use toolkit::clock::now_ms;
+
+use super::report::Finding;
 
 /// The name prefix of the temporary topic. The leading underscores keep the topic out of subscription patterns and
 /// listings.

@@ -7,11 +7,11 @@ use client::health::{certificate, describe_certificate};
 use client::{ClientError, Socket, fetch_server_certificates};
 use security::{CertificateInfo, ClientSecurity};
 use tokio::time::timeout;
-
-use super::report::Finding;
 use toolkit::CLIENT_ID;
 use toolkit::clock::now_ms;
 use toolkit::error::authentication_remedy;
+
+use super::report::Finding;
 
 const TLS_CHECK: &str = "tls";
 const SASL_CHECK: &str = "login";

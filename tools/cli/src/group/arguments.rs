@@ -2,7 +2,6 @@
 
 use clap::{Args, Subcommand};
 use client::StartOffset;
-
 use toolkit::clock::parse_timestamp_ms;
 use toolkit::terminal_output::OutputArgs;
 

@@ -2,11 +2,11 @@
 
 use client::Cluster;
 use serde_json::json;
-
-use super::arguments::{GroupDeleteArgs, GroupDeleteOffsetsArgs};
 use toolkit::admin::{groups, partition_args, share_groups};
 use toolkit::error::{Failure, Outcome, add_failure};
 use toolkit::terminal_output::Results;
+
+use super::arguments::{GroupDeleteArgs, GroupDeleteOffsetsArgs};
 
 pub(super) async fn groups(cluster: &Cluster, args: &GroupDeleteArgs) -> Outcome {
     let (mut outcome, mut results) = (Ok(()), Results::new(args.output));

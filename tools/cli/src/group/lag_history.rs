@@ -1,20 +1,20 @@
 //! `ottla group history`: reconstructs a group's past lag, which is not stored anywhere. Past committed offsets come
 //! from `__consumer_offsets`, and past end offsets from record timestamps.
 
-use ordered::CollectOrdered;
 use std::time::{Duration, Instant};
 
 use client::{
     Cluster, CommitHistory, Consumer, Isolation, StartOffset, TopicPartition, fetch_committed, list_offsets,
     partition_for_id,
 };
+use ordered::CollectOrdered;
 use serde::Serialize;
-
-use super::arguments::GroupDescribeArgs;
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Table;
 use toolkit::terminal_output::{or_empty, print_as};
+
+use super::arguments::GroupDescribeArgs;
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const MINUTE_MS: i64 = 60_000;

@@ -5,22 +5,22 @@ mod delete;
 mod lag_history;
 mod reset;
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{
     ClientError, Cluster, CommittedOffset, StartOffset, TopicPartition, fetch_committed, fetch_timestamps, list_offsets,
 };
+use ordered::CollectOrdered;
 use security::escape;
 use serde::Serialize;
-
-pub(crate) use self::arguments::GroupCommand;
-use self::arguments::GroupDescribeArgs;
 use toolkit::admin::{groups, partial_queries, share_groups};
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, commas, or_empty, print_as};
+
+pub(crate) use self::arguments::GroupCommand;
+use self::arguments::GroupDescribeArgs;
 
 /// The maximum number of partitions for which the time lag (the age of the oldest unconsumed record) is looked up.
 const TIME_LAG_PARTITIONS_MAX: usize = 1000;

@@ -1,18 +1,18 @@
 //! `ottla group reset`: resets a consumer group's committed offsets, or a share group's start offsets.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::offset_reset::{self, OffsetChange};
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use security::escape;
-
-use super::arguments::{GroupResetArgs, ResetTarget};
 use toolkit::admin::{groups, partition_args, share_groups};
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Table;
 use toolkit::terminal_output::{or_empty, print_as};
+
+use super::arguments::{GroupResetArgs, ResetTarget};
 
 pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     let GroupResetArgs { group, to, topics, share, dry_run, output } = args;

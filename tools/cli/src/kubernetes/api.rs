@@ -6,7 +6,6 @@ use std::time::Duration;
 use http_client::{HttpLimits, HttpRequest, HttpUrl, bearer_authorization, http_request_within};
 use security::{ClientTls, Secret, TlsSettings, base64};
 use serde_json::Value;
-
 use toolkit::error::Failure;
 use toolkit::small_file::read_text;
 

@@ -3,11 +3,11 @@
 
 use security::{CertificateAuthority, base64};
 use serde_json::json;
+use toolkit::clock::{now_ms, parse_timestamp_ms};
 
 use super::ReconcileArgs;
 use super::api::{Api, text_in};
 use super::resource::{Problem, Reason, log};
-use toolkit::clock::{now_ms, parse_timestamp_ms};
 
 const VALIDITY_DAYS: u32 = 3650;
 /// Half of the time by which certificates are backdated.

@@ -16,10 +16,10 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use client::Target;
 use http_client::percent_encoded;
-
-use self::api::Api;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_result};
+
+use self::api::Api;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KubernetesCommand {

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use client::{Cluster, Target};
+use toolkit::error::{Failure, Outcome};
+use toolkit::interrupts::Interrupts;
 
 use super::api::Api;
 use super::resource::{Collection, Kind, Problem, Resource, Verdict, log};
 use super::users::StoredPasswords;
 use super::{ReconcileArgs, topics, users};
-use toolkit::error::{Failure, Outcome};
-use toolkit::interrupts::Interrupts;
 
 const CLIENT_ID: &str = "ottla-reconciler";
 const RETRY_DELAY: Duration = Duration::from_secs(5);

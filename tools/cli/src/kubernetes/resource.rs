@@ -1,17 +1,17 @@
 //! Lists KafkaTopic and KafkaUser resources, and writes their status.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use config_files::Source;
 use http_client::percent_encoded;
+use ordered::CollectOrdered;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
-
-use super::api::{self, Api};
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
+
+use super::api::{self, Api};
 
 pub(super) const GROUP: &str = "kafka.strimzi.io";
 pub(super) const CLUSTER_LABEL: &str = "strimzi.io/cluster";

@@ -3,18 +3,18 @@
 //! Records are lost only where a resource says so. A topic is deleted only with `--delete-topics`, and only by the resource that
 //! manages it. A setting that decides which records are kept is reset only if that resource used to declare it.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeSet, HashMap};
 
 use config_files::{DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::{ErrorCode, Uuid};
 use serde_json::{Value, json};
+use toolkit::admin::topics;
+use toolkit::error::Failure;
 
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict};
 use crate::topic::apply::requests;
-use toolkit::admin::topics;
-use toolkit::error::Failure;
 
 const FINALIZER: &str = "ottla/delete-topic";
 /// A resource from Strimzi has this finalizer, which nobody else removes once Strimzi is gone.

@@ -4,12 +4,12 @@ use config_files::{DeclaredAuthentication, DeclaredUser};
 use http_client::percent_encoded;
 use security::{CertificateAuthority, JaasModule, KeystoreInfo, Mechanism, Secret, base64};
 use serde_json::{Map, Value, json};
+use toolkit::clock::now_ms;
 
 use super::api::{self, text_in};
 use super::clients_ca;
 use super::reconciler::Pass;
 use super::resource::{CLUSTER_LABEL, Problem, Reason, Resource};
-use toolkit::clock::now_ms;
 use crate::user::credentials::generate_password;
 
 const KIND: &str = "KafkaUser";

@@ -4,24 +4,24 @@
 //! resource claims any more is revoked, even if the resource was deleted while the reconciler was down. This needs no
 //! finalizer, which would block the deletion of the namespace after an uninstall.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use client::Cluster;
 use config_files::{DeclaredAuthentication, DeclaredUser};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use security::{CertificateAuthority, Mechanism, Secret};
 use serde_json::{Value, json};
+use toolkit::admin::scram::{self, ITERATIONS};
+use toolkit::error::Failure;
 
 use super::clients_ca;
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict, log};
 use super::user_secret::UserSecret;
 use crate::user::{access, credentials};
-use toolkit::admin::scram::{self, ITERATIONS};
-use toolkit::error::Failure;
 
 /// The brokers store only a hash, so a password that was changed by hand, or by a restore, is corrected only by storing it
 /// again. Each time is a write to the metadata log.

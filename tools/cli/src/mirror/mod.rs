@@ -11,7 +11,6 @@ use protocol::ErrorCode;
 use re2::Pattern;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-
 use toolkit::admin::max_metadata_version;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_as, print_result};

@@ -3,7 +3,6 @@
 use client::health::duration;
 use client::mirror::{MirrorStatus, PartitionStatus, TopicStatus};
 use security::escape;
-
 use toolkit::table::Table;
 use toolkit::terminal_output::or_empty;
 

@@ -8,10 +8,10 @@ use clap::{Args, Subcommand};
 use client::Acks;
 use loadgen::{ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLength, StartPosition, Topics, Values};
 use protocol::records::Codec;
-
-use super::quantity::{bytes, duration};
 use toolkit::terminal_output::OutputArgs;
 use toolkit::value_parsers::{acks, codec, key_value};
+
+use super::quantity::{bytes, duration};
 
 /// The default measurement and warm-up durations.
 const DEFAULT_DURATION: Duration = Duration::from_secs(10);

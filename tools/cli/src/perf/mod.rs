@@ -13,13 +13,13 @@ use std::path::Path;
 
 use client::Target;
 use loadgen::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPosition, Summary, Values, Workload};
+use toolkit::error::{Failure, Outcome};
+use toolkit::interrupts::Interrupts;
+use toolkit::small_file::read_text;
 
 pub(crate) use self::arguments::PerfCommand;
 use self::arguments::{PerfConsumeArgs, PerfProduceArgs, PerfRunArgs};
 use self::progress::ProgressPrinter;
-use toolkit::error::{Failure, Outcome};
-use toolkit::interrupts::Interrupts;
-use toolkit::small_file::read_text;
 
 /// The batch size used to fill the topic before a consume test.
 const FILL_BATCH_BYTES: usize = 256 << 10;

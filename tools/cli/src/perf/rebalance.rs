@@ -3,13 +3,13 @@
 use client::Target;
 use loadgen::{RebalanceBenchmark, RebalanceResults};
 use ordered::OrderBy;
-
-use super::arguments::PerfRebalanceArgs;
-use super::topic_name;
 use toolkit::error::Outcome;
 use toolkit::interrupts::Interrupts;
 use toolkit::table::Table;
 use toolkit::terminal_output::print_as;
+
+use super::arguments::PerfRebalanceArgs;
+use super::topic_name;
 
 pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
     let workload = RebalanceBenchmark {

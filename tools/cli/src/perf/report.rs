@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 
 use loadgen::{ClientSummary, Latency, Summary};
-
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_as};
 

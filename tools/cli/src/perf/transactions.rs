@@ -2,13 +2,13 @@
 
 use client::Target;
 use loadgen::{TransactionBenchmark, TransactionResults, TransactionSize, Values};
+use toolkit::error::Outcome;
+use toolkit::interrupts::Interrupts;
+use toolkit::terminal_output::print_as;
 
 use super::arguments::PerfTransactionsArgs;
 use super::report::{latency, with_separators};
 use super::topic_name;
-use toolkit::error::Outcome;
-use toolkit::interrupts::Interrupts;
-use toolkit::terminal_output::print_as;
 
 pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome {
     let topic = topic_name(args.topic.topic.as_deref())?;

@@ -6,17 +6,17 @@ use client::health::size;
 use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use replica_planner::{Partition, check_disk_space};
+use toolkit::admin::configs::{self, ResourceType};
+use toolkit::admin::elections::{self, ElectionType};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, commas, print_as};
+use toolkit::value_parsers::size_bytes;
 
 use super::progress::{self, Progress};
 use super::report::Report;
 use super::snapshot::Snapshot;
 use super::{WaitArgs, require_sizes, start, submit, topic_partition};
 use crate::quorum_loss::warn_if_stale;
-use toolkit::admin::configs::{self, ResourceType};
-use toolkit::admin::elections::{self, ElectionType};
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::{OutputArgs, commas, print_as};
-use toolkit::value_parsers::size_bytes;
 
 const THROTTLE_KEY: &str = "ottla.reassignment.bytes.per.second";
 

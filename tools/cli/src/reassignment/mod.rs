@@ -11,17 +11,17 @@ pub(crate) mod replication_factor;
 mod report;
 mod snapshot;
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{Cluster, TopicPartition};
-use protocol::ErrorCode;
-use replica_planner::{Move, Partition, PlanError};
-
-use self::snapshot::Snapshot;
+use ordered::CollectOrdered;
 pub(crate) use progress::WaitArgs;
+use protocol::ErrorCode;
+use replica_planner::{Move, Partition};
 use toolkit::admin::reassignments;
 use toolkit::error::{Failure, Outcome};
+
+use self::snapshot::Snapshot;
 
 /// The planned replicas of the partitions that move.
 type Targets = BTreeMap<TopicPartition, Vec<i32>>;

@@ -10,12 +10,12 @@ use client::health::{duration, size};
 use replica_planner::Partition;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
-
-use super::snapshot::Snapshot;
-use super::{Targets, topic_partition};
 use toolkit::error::Failure;
 use toolkit::terminal_output::commas;
 use toolkit::value_parsers::duration_ms;
+
+use super::snapshot::Snapshot;
+use super::{Targets, topic_partition};
 
 /// The poll interval doubles between these bounds, so that small moves return quickly and large ones cause little load.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);

@@ -3,7 +3,6 @@
 //! The cluster does the work, so a removal continues if this command is interrupted. The command checks beforehand that
 //! the replicas can move, and then reports the progress.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -11,14 +10,15 @@ use std::time::Duration;
 use clap::Args;
 use client::health::duration;
 use client::{ClientError, Cluster};
+use ordered::CollectOrdered;
 use protocol::messages::remove_nodes::{ClusterNode, RemoveNodesRequest};
 use replica_planner::{Partition, check_disk_space};
 use tokio::time::{Instant, sleep};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, commas, print_result};
 
 use super::snapshot::Snapshot;
 use super::{WaitArgs, progress};
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::{OutputArgs, commas, print_result};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The most IDs that one range may cover.

@@ -4,10 +4,10 @@ use std::num::NonZeroUsize;
 
 use client::Cluster;
 use replica_planner::{Move, change_replication_factor, check_disk_space};
+use toolkit::error::{Failure, Outcome};
 
 use super::snapshot::Snapshot;
 use super::{WaitArgs, progress, require_sizes};
-use toolkit::error::{Failure, Outcome};
 
 fn plan<'a>(snapshot: &'a Snapshot, topic: &str, factor: NonZeroUsize) -> Result<Vec<Move<'a>>, Failure> {
     require_sizes(snapshot)?;

@@ -1,15 +1,15 @@
 //! Summarizes a balancing plan for printing.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::health::{duration, size};
+use ordered::{CollectOrdered, OrderBy};
 use replica_planner::{Layout, Move};
 use serde::Serialize;
-
-use super::progress::Progress;
 use toolkit::table::Table;
 use toolkit::terminal_output::commas;
+
+use super::progress::Progress;
 
 /// The table of moves is cut off after this many rows. The JSON output has all moves.
 const LISTED_MOVES_MAX: usize = 20;

@@ -1,15 +1,15 @@
 //! Reads the brokers, the replica assignment and the replicas' sizes from a cluster.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, TopicPartition};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::messages::DescribeClusterRequest;
 use replica_planner::{Broker, Layout, Partition};
+use toolkit::admin::{nodes, reassignments};
 
 use super::topic_partition;
-use toolkit::admin::{nodes, reassignments};
 
 /// The state of a cluster, as far as moving replicas depends on it.
 #[derive(Debug, Default)]

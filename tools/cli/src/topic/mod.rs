@@ -2,7 +2,6 @@
 
 pub(crate) mod apply;
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::IsTerminal;
@@ -10,14 +9,11 @@ use std::num::NonZeroUsize;
 
 use clap::{Args, Subcommand};
 use client::{ClientError, Cluster, PartitionMetadata, StartOffset, TopicMetadata, TopicPartition, list_offsets};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use serde::Serialize;
 use serde_json::json;
-
-use self::apply::TopicApplyArgs;
-use crate::quorum_loss::warn_if_stale;
-use crate::reassignment::{self, WaitArgs};
 use toolkit::admin::configs::{self, ResourceType};
 use toolkit::admin::topics::{self, BROKER_DEFAULT};
 use toolkit::admin::{delete_records, partial_queries};
@@ -25,6 +21,10 @@ use toolkit::error::{Outcome, add_failure};
 use toolkit::table::Table;
 use toolkit::terminal_output::{Format, OutputArgs, Results, commas, or_empty, print_as, print_result, print_text};
 use toolkit::value_parsers::config_entry;
+
+use self::apply::TopicApplyArgs;
+use crate::quorum_loss::warn_if_stale;
+use crate::reassignment::{self, WaitArgs};
 
 /// The maximum number of topics that `topic list` warns about by name.
 const WARNINGS_MAX: usize = 10;

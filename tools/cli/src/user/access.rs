@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::Cluster;
 use config_files::DeclaredAcl;
-
 use toolkit::admin::acls::{
     self, AccessControlEntry, AclBinding, CLUSTER_NAME, Operation, Pattern, Permission, Resource, ResourcePattern,
 };

@@ -11,12 +11,12 @@ use config_files::{DeclaredAuthentication, DeclaredUser, SecretText};
 use security::escape::ShellOperand;
 use security::{Mechanism, Secret, base64};
 use serde::Serialize;
-
-use super::{access, credentials};
 use toolkit::admin::scram::ITERATIONS;
-use crate::declaration_files;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
+
+use super::{access, credentials};
+use crate::declaration_files;
 
 #[derive(Debug, Args)]
 pub(crate) struct UserApplyArgs {

@@ -2,7 +2,6 @@
 
 use client::Cluster;
 use security::{Mechanism, Secret};
-
 use toolkit::admin::scram::{self, NewCredential};
 use toolkit::error::{Failure, Outcome};
 

@@ -11,15 +11,15 @@ use client::Cluster;
 use security::escape::ShellOperand;
 use security::{Mechanism, Secret};
 use serde::Serialize;
-
-use self::apply::UserApplyArgs;
-use self::credentials::{describe_user, exists, generate_password};
 use toolkit::admin::scram::{self, ITERATIONS};
 use toolkit::error::{Failure, Outcome, add_failure};
 use toolkit::small_file::read_text;
-use crate::static_users;
 use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, Results, or_empty, print_as};
+
+use self::apply::UserApplyArgs;
+use self::credentials::{describe_user, exists, generate_password};
+use crate::static_users;
 
 /// The maximum size of a password read from standard input.
 const PASSWORD_MAX_BYTES: u64 = 64 << 10;

@@ -3,23 +3,23 @@
 mod quotas;
 mod scram_credentials;
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use client::Cluster;
+use ordered::CollectOrdered;
 use security::escape;
+use toolkit::admin::configs::{self, Change, ResourceType, source};
+use toolkit::admin::{groups, nodes, topics};
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::terminal_output::print_text;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{
     BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, connect_to_brokers_or_controllers,
     require_one_action,
 };
-use toolkit::admin::configs::{self, Change, ResourceType, source};
-use toolkit::admin::{groups, nodes, topics};
-use toolkit::error::{Failure, Outcome};
-use toolkit::properties::Properties;
-use toolkit::terminal_output::print_text;
 
 /// For each entity type: its `--entity-type` name, the flag that names an entity, the flag that selects the default
 /// entity, and its config resource type.

@@ -4,12 +4,12 @@
 use std::net::IpAddr;
 
 use client::Cluster;
-
-use super::{SelectedEntity, scram_credentials};
 use toolkit::admin::configs::Change;
 use toolkit::admin::quotas;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{print_line, print_text};
+
+use super::{SelectedEntity, scram_credentials};
 
 const CLIENT_QUOTA_KEYS: [&str; 4] =
     ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];

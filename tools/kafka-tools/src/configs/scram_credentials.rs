@@ -2,13 +2,13 @@
 
 use client::Cluster;
 use security::{Mechanism, Secret};
-
-use super::SelectedEntity;
 use toolkit::admin::configs::Change;
 use toolkit::admin::scram::{self, ITERATIONS, NewCredential};
 use toolkit::error::{Failure, Outcome};
-use crate::{errors, joined};
 use toolkit::terminal_output::{print_line, print_text};
+
+use super::SelectedEntity;
+use crate::{errors, joined};
 
 /// Returns whether a config key names a SCRAM mechanism.
 pub(super) fn is_credential(key: &str) -> bool {

@@ -4,15 +4,15 @@ use client::Cluster;
 use ordered::OrderBy;
 use protocol::ErrorCode;
 use security::escape;
+use toolkit::admin::{groups, partition_args, topics};
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Column;
+use toolkit::terminal_output::{print_line, print_text};
 
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
 use super::super::table::{NAME_WIDTH, paragraph};
 use super::{print_group_error, selected_groups};
-use toolkit::admin::{groups, partition_args, topics};
-use toolkit::error::{Failure, Outcome};
-use toolkit::table::Column;
-use toolkit::terminal_output::{print_line, print_text};
 
 /// Shown in the partition column for an error that applies to the whole topic.
 const NO_PARTITION: &str = "-";

@@ -1,21 +1,21 @@
 //! `kafka-consumer-groups --describe`.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, Cluster, CommittedOffset, TopicPartition, fetch_committed};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use security::escape;
-
-use super::super::flags::ParsedArgs;
-use super::super::table::{NAME_WIDTH, paragraph};
-use super::selected_groups;
 use toolkit::admin::groups::{self, Assignment, Group, Member};
 use toolkit::admin::{nodes, topics};
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Column;
 use toolkit::terminal_output::{commas, print_text};
+
+use super::super::flags::ParsedArgs;
+use super::super::table::{NAME_WIDTH, paragraph};
+use super::selected_groups;
 
 /// The minimum width of an assignment column.
 const ASSIGNMENT_WIDTH: usize = 20;

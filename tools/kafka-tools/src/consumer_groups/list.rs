@@ -3,13 +3,13 @@
 use client::Cluster;
 use protocol::messages::list_groups::ListedGroup;
 use security::escape;
-
-use super::super::flags::{ParsedArgs, java_split};
-use super::super::table::spaced;
 use toolkit::admin::groups;
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Column;
 use toolkit::terminal_output::print_text;
+
+use super::super::flags::{ParsedArgs, java_split};
+use super::super::table::spaced;
 
 const STATES: [&str; 7] =
     ["Dead", "CompletingRebalance", "Stable", "Assigning", "PreparingRebalance", "Reconciling", "Empty"];

@@ -8,6 +8,9 @@ mod reset_file;
 
 use client::Cluster;
 use ordered::OrderBy;
+use toolkit::admin::groups;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::print_text;
 
 pub(super) use self::delete::{delete_topic_offsets, print_deletions};
 pub(super) use self::describe::{coordinator_label, format_assignment};
@@ -17,9 +20,6 @@ pub(super) use self::reset_file::write as reset_csv;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
-use toolkit::admin::groups;
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::print_text;
 
 /// The options that select the target of `--reset-offsets`.
 pub(super) const SCENARIOS: [&str; 8] =

@@ -1,22 +1,22 @@
 //! `kafka-consumer-groups --reset-offsets`.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::offset_reset::{OffsetChange, Plan};
 use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed, list_offsets};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
+use toolkit::admin::{groups, offsets, partition_args};
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file::read_text;
+use toolkit::table::Column;
+use toolkit::terminal_output::{print_data, print_text};
 
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
 use super::super::iso8601;
 use super::super::table::{NAME_WIDTH, paragraph};
 use super::{SCENARIOS, print_group_error, reset_file, selected_groups};
-use toolkit::admin::{groups, offsets, partition_args};
-use toolkit::error::{Failure, Outcome};
-use toolkit::small_file::read_text;
-use toolkit::table::Column;
-use toolkit::terminal_output::{print_data, print_text};
 
 pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     if !SCENARIOS.iter().any(|scenario| parsed.has(scenario)) {

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use protocol::internal;
 use protocol::records::Record;
 use record_view::Coordinator;
+use toolkit::error::Failure;
 
 use super::super::flags::ParsedArgs;
-use toolkit::error::Failure;
 
 /// The unsupported decoder options, each with the reason.
 const UNSUPPORTED: [(&str, &str); 2] = [

@@ -5,11 +5,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use protocol::records::Batch;
+use toolkit::error::{Failure, Outcome, io_error_at};
+use toolkit::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 use super::segment::absolute_path;
 use super::{Problems, base_offset_from_name};
-use toolkit::error::{Failure, Outcome, io_error_at};
-use toolkit::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// The size of an offset index entry: a relative offset and a file position, 4 bytes each.
 const OFFSET_ENTRY_BYTES: usize = 8;

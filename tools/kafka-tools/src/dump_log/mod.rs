@@ -8,11 +8,12 @@ mod state_files;
 use std::io::Write;
 use std::path::Path;
 
+use toolkit::error::{Failure, Outcome};
+
 use self::decoder::Decoder;
 use self::indexes::IndexCheck;
 use self::segment::DumpOptions;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use toolkit::error::{Failure, Outcome};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("files", "a.log,b.index", "Partition files to dump: .log, .index, .timeindex, .txnindex or .snapshot"),

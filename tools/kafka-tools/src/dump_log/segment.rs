@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use protocol::records::{Batch, ControlType, Record, TimestampType};
+use toolkit::error::{Failure, Outcome, io_error_at};
+use toolkit::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 use super::decoder::Decoder;
 use super::{NO_LIMIT, Problems, base_offset_from_name};
-use toolkit::error::{Failure, Outcome, io_error_at};
-use toolkit::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// The options for dumping a segment.
 pub(super) struct DumpOptions {

@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::path::Path;
 
-use super::{Problems, base_offset_from_name};
 use toolkit::error::{Failure, Outcome, io_error_at};
+
+use super::{Problems, base_offset_from_name};
 
 /// The size of a `.txnindex` entry: the version, producer ID, first offset, last offset and last stable offset.
 const ABORTED_ENTRY_BYTES: usize = 34;

@@ -1,20 +1,20 @@
 //! The part of a plan that moves replicas between the log directories of a broker.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use client::{ClientError, Cluster, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::AlterReplicaLogDirsRequest;
 use protocol::messages::alter_replica_log_dirs::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use toolkit::admin::nodes;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::print_text;
 
 use super::super::flags::ParsedArgs;
 use super::super::{errors, joined, to_java_failure};
 use super::plan::{LogDirs, PartitionAssignment};
-use toolkit::admin::nodes;
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::print_text;
 
 const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 /// The pause before asking again for a replica that its broker has not created yet.

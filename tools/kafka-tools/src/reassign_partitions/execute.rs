@@ -1,20 +1,20 @@
 //! `kafka-reassign-partitions --execute` and `--cancel`.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
+use toolkit::admin::reassignments;
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::print_text;
 
 use super::super::flags::ParsedArgs;
 use super::super::{cluster_endpoint, connect, to_java_failure};
 use super::dir_moves::{self, ReplicaDirs};
 use super::plan;
 use super::{clear_throttles, current_replicas, java_exception_failure, joined, throttles};
-use toolkit::admin::reassignments;
-use toolkit::error::{Failure, Outcome};
-use toolkit::small_file::read_text;
-use toolkit::terminal_output::print_text;
 
 const REASSIGNMENT_IN_PROGRESS_MESSAGE: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to \
     override this and create a new partition assignment in addition to the existing one. The --additional flag can also \

@@ -1,18 +1,18 @@
 //! `kafka-reassign-partitions --generate`: proposes a plan that spreads partitions over the given brokers.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
+use ordered::{CollectOrdered, OrderBy};
+use toolkit::admin::nodes;
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::print_text;
 
 use super::super::connect;
 use super::super::flags::ParsedArgs;
 use super::dir_moves::ReplicaDirs;
 use super::{current_replicas, plan};
-use toolkit::admin::nodes;
-use toolkit::error::{Failure, Outcome};
-use toolkit::small_file::read_text;
-use toolkit::terminal_output::print_text;
 
 /// A broker that can take replicas.
 #[derive(Clone, Copy)]

@@ -7,18 +7,18 @@ mod plan;
 mod throttles;
 mod verify;
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, Cluster, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
-
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, errors, joined, to_java_failure};
 use toolkit::admin::configs::{self, ResourceType};
 use toolkit::admin::{nodes, reassignments};
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{commas, print_text};
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, errors, joined, to_java_failure};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

@@ -1,15 +1,15 @@
 //! Reads, validates and writes reassignment plans in JSON.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::TopicPartition;
+use ordered::CollectOrdered;
 use serde::{Deserialize, Serialize};
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::commas;
 
 use super::super::joined;
 use crate::json_key_check;
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::commas;
 
 /// A log directory for each replica, by partition and broker ID.
 pub(super) type LogDirs = BTreeMap<(TopicPartition, i32), String>;

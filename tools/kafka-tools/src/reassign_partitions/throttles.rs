@@ -1,17 +1,17 @@
 //! `--throttle`: limits the bandwidth of reassignments so that other traffic is not starved.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Cluster, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::messages::list_partition_reassignments::OngoingPartitionReassignment;
+use toolkit::admin::configs::{self, ResourceType};
+use toolkit::error::Outcome;
+use toolkit::terminal_output::print_text;
 
 use super::super::to_java_failure;
 use super::plan::PartitionAssignment;
 use super::{FOLLOWER_RATE_KEY, FOLLOWER_REPLICAS_KEY, LEADER_RATE_KEY, LEADER_REPLICAS_KEY, LOG_DIR_RATE_KEY};
-use toolkit::admin::configs::{self, ResourceType};
-use toolkit::error::Outcome;
-use toolkit::terminal_output::print_text;
 
 /// The source and destination brokers of a partition reassignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

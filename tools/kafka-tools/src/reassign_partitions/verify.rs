@@ -1,21 +1,21 @@
 //! `kafka-reassign-partitions --verify`: reports progress, and removes the throttles when the reassignment is
 //! complete.
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
+use ordered::OrderBy;
 use protocol::ErrorCode;
+use toolkit::admin::reassignments;
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file::read_text;
+use toolkit::terminal_output::{commas, print_text};
 
 use super::super::flags::ParsedArgs;
 use super::super::{cluster_endpoint, connect, to_java_failure};
 use super::clear_throttles;
 use super::dir_moves::ReplicaDirs;
 use super::plan::{self, PartitionAssignment};
-use toolkit::admin::reassignments;
-use toolkit::error::{Failure, Outcome};
-use toolkit::small_file::read_text;
-use toolkit::terminal_output::{commas, print_text};
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let mut planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;

@@ -1,20 +1,20 @@
 //! `kafka-share-groups --delete`, `--delete-offsets` and `--reset-offsets`.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
+use toolkit::admin::{groups, partition_args, share_groups};
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Column;
+use toolkit::terminal_output::print_text;
 
 use super::super::consumer_groups::{plan_absolute_reset, print_deletions, print_group_error, reset_table};
 use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
 use super::super::table::paragraph;
 use super::{all_groups, selected_groups};
-use toolkit::admin::{groups, partition_args, share_groups};
-use toolkit::error::{Failure, Outcome};
-use toolkit::table::Column;
-use toolkit::terminal_output::print_text;
 
 pub(super) async fn delete_groups(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     let (existing, mut deleted, mut failed) = (all_groups(cluster).await?, Vec::new(), Vec::new());

@@ -6,14 +6,14 @@ mod show;
 use client::{ClientError, Cluster};
 use ordered::CollectOrdered;
 use protocol::messages::list_groups::ListedGroup;
+use toolkit::admin::groups;
+use toolkit::admin::groups::SHARE;
+use toolkit::error::{Failure, Outcome};
 
 use super::consumer_groups::print_group_error;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
-use toolkit::admin::groups;
-use toolkit::admin::groups::SHARE;
-use toolkit::error::{Failure, Outcome};
 
 /// The options that select the target of `--reset-offsets`.
 const SCENARIOS: [&str; 3] = ["to-datetime", "to-earliest", "to-latest"];

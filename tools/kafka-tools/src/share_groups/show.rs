@@ -2,16 +2,16 @@
 
 use client::{ClientError, Cluster};
 use security::escape;
-
-use super::super::consumer_groups::{coordinator_label, filter_values, format_assignment};
-use super::super::flags::ParsedArgs;
-use super::super::table::{NAME_WIDTH, paragraph, spaced};
-use super::{all_groups, selected_groups};
 use toolkit::admin::groups::Group;
 use toolkit::admin::share_groups;
 use toolkit::error::Outcome;
 use toolkit::table::Column;
 use toolkit::terminal_output::print_text;
+
+use super::super::consumer_groups::{coordinator_label, filter_values, format_assignment};
+use super::super::flags::ParsedArgs;
+use super::super::table::{NAME_WIDTH, paragraph, spaced};
+use super::{all_groups, selected_groups};
 
 pub(super) async fn list(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     let states = filter_values(parsed, "state", "state", &["Stable", "Dead", "Empty"])?;

@@ -1,18 +1,18 @@
 //! `kafka-storage format`: writes each directory's node and cluster identity as the broker's first start would, but
 //! with a given cluster ID.
 
-use ordered::OrderBy;
 use std::path::Path;
 
+use ordered::OrderBy;
 use protocol::Uuid;
 use raft::{InitialQuorum, OsDisk, QuorumConfig};
+use toolkit::error::{Failure, Outcome};
+use toolkit::local_broker_config::BrokerSettingsLoader;
+use toolkit::terminal_output::print_text;
 
 use super::{BrokerConfig, MetaProperties, required_flag, scram};
 use crate::flags::ParsedArgs;
 use crate::release_features::{self, FEATURES, LATEST_STABLE_LEVEL, METADATA_VERSION};
-use toolkit::error::{Failure, Outcome};
-use toolkit::local_broker_config::BrokerSettingsLoader;
-use toolkit::terminal_output::print_text;
 
 /// The node ID if none is configured.
 const DEFAULT_NODE_ID: i32 = 1;

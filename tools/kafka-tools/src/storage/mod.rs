@@ -4,19 +4,19 @@
 mod format;
 mod scram;
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use kafka_import::real_dir;
+use ordered::OrderBy;
 use protocol::Uuid;
-
-use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{release_features, subcommand};
 use toolkit::error::{Failure, Outcome};
 use toolkit::local_broker_config::BrokerSettingsLoader;
 use toolkit::properties::Properties;
 use toolkit::terminal_output::print_text;
+
+use super::flags::{Flag, ParsedArgs, switch, value};
+use super::{release_features, subcommand};
 
 /// The broker's default data directory.
 const DEFAULT_LOG_DIR: &str = "ottla-data";

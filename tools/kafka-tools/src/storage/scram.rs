@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 
 use raft::InitialUser;
 use security::{ScramCredential, Secret, base64};
-
 use toolkit::admin::scram::{ITERATIONS, parse_mechanism};
 use toolkit::error::Failure;
 

@@ -1,11 +1,16 @@
 //! `kafka-streams-groups --delete`, `--reset-offsets` and `--delete-offsets`.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::offset_reset::Plan;
 use client::{ClientError, Cluster, TopicPartition, fetch_committed};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
+use toolkit::admin::streams_groups::{self, StreamsGroup};
+use toolkit::admin::{groups, partition_args, topics};
+use toolkit::error::{Failure, Outcome};
+use toolkit::table::Column;
+use toolkit::terminal_output::{print_data, print_line, print_text};
 
 use super::super::consumer_groups::{
     delete_topic_offsets, plan_cells, plan_reset, print_deletions, print_group_error, read_file, reset_csv,
@@ -15,11 +20,6 @@ use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
 use super::super::table::paragraph;
 use super::selected_groups;
-use toolkit::admin::streams_groups::{self, StreamsGroup};
-use toolkit::admin::{groups, partition_args, topics};
-use toolkit::error::{Failure, Outcome};
-use toolkit::table::Column;
-use toolkit::terminal_output::{print_data, print_line, print_text};
 
 /// The endings of the names that Kafka Streams gives to changelog, repartition and foreign-key join topics.
 const INTERNAL_SUFFIXES: [&str; 4] =

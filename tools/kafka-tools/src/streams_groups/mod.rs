@@ -3,19 +3,19 @@
 mod change;
 mod show;
 
-use ordered::CollectOrdered;
 use std::collections::BTreeSet;
 
 use client::{ClientError, Cluster};
+use ordered::CollectOrdered;
 use protocol::messages::list_groups::ListedGroup;
+use toolkit::admin::groups;
+use toolkit::admin::streams_groups::STREAMS;
+use toolkit::error::{Failure, Outcome};
 
 use super::consumer_groups::{SCENARIOS, print_group_error};
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
-use toolkit::admin::groups;
-use toolkit::admin::streams_groups::STREAMS;
-use toolkit::error::{Failure, Outcome};
 
 const VIEWS: [&str; 4] = ["members", "offsets", "state", "topology"];
 

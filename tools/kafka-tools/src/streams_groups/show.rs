@@ -4,16 +4,16 @@ use client::{ClientError, Cluster, StartOffset, TopicPartition, fetch_committed,
 use ordered::OrderBy;
 use protocol::messages::streams_group_describe::{Assignment, DescribedGroup, Member};
 use security::escape;
-
-use super::super::consumer_groups::{coordinator_label, filter_values, print_group_error};
-use super::super::flags::ParsedArgs;
-use super::super::table::{NAME_WIDTH, spaced};
-use super::{all_groups, selected_groups};
 use toolkit::admin::groups::Group;
 use toolkit::admin::streams_groups;
 use toolkit::error::{Failure, Outcome};
 use toolkit::table::Column;
 use toolkit::terminal_output::print_text;
+
+use super::super::consumer_groups::{coordinator_label, filter_values, print_group_error};
+use super::super::flags::ParsedArgs;
+use super::super::table::{NAME_WIDTH, spaced};
+use super::{all_groups, selected_groups};
 
 const STATES: [&str; 6] = ["Stable", "Dead", "Empty", "Assigning", "Reconciling", "NotReady"];
 

@@ -1,11 +1,11 @@
 //! `kafka-transactions abort`: aborts a hanging transaction in one partition.
 
 use client::TopicPartition;
+use toolkit::admin::transactions::{self, OpenTransaction, ProducerState};
+use toolkit::error::{Failure, Outcome};
 
 use super::super::flags::ParsedArgs;
 use super::{connect, number, topic_partition, with_context};
-use toolkit::admin::transactions::{self, OpenTransaction, ProducerState};
-use toolkit::error::{Failure, Outcome};
 
 /// How the command line identifies the transaction.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,20 +1,20 @@
 //! `kafka-transactions find-hanging`: finds transactions that are open in a partition but that no coordinator will
 //! complete.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Cluster, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::messages::ListTransactionsRequest;
-
-use super::super::flags::ParsedArgs;
-use super::super::table::tabbed;
-use super::{connect, number, pending_partitions, with_context};
 use toolkit::admin::transactions::{self, ANY_DURATION, ProducerState};
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::super::flags::ParsedArgs;
+use super::super::table::tabbed;
+use super::{connect, number, pending_partitions, with_context};
 
 const MINUTE_MS: i64 = 60_000;
 /// The default of `transaction.max.timeout.ms`, in minutes.

@@ -9,14 +9,14 @@ use std::str::FromStr;
 
 use client::TopicPartition;
 use protocol::messages::ListTransactionsRequest;
-
-use super::flags::{Flag, ParsedArgs, value};
-use super::table::tabbed;
-use super::{COMMAND_CONFIG, connect, joined, subcommand};
 use toolkit::admin::transactions::{self, ANY_DURATION, TransactionDescription};
 use toolkit::clock::now_ms;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::print_text;
+
+use super::flags::{Flag, ParsedArgs, value};
+use super::table::tabbed;
+use super::{COMMAND_CONFIG, connect, joined, subcommand};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
@@ -187,8 +187,9 @@ async fn terminate(parsed: &ParsedArgs) -> Outcome {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use protocol::messages::describe_transactions::TopicData;
+
+    use super::*;
 
     /// Parses a command line with this tool's flags.
     pub(super) fn parsed(args: &str) -> ParsedArgs {

@@ -1,11 +1,12 @@
 //! `kafka-transactions describe-producers`.
 
-use super::super::flags::ParsedArgs;
-use super::super::table::tabbed;
-use super::{NONE, connect, number, topic_partition, with_context};
 use toolkit::admin::transactions::{self, ProducerState};
 use toolkit::error::Outcome;
 use toolkit::terminal_output::print_text;
+
+use super::super::flags::ParsedArgs;
+use super::super::table::tabbed;
+use super::{NONE, connect, number, topic_partition, with_context};
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let partition = topic_partition(parsed)?;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use client::{AcknowledgeType, GroupProtocol, Isolation};
 use record_view::Filter;
+use toolkit::topic_pattern::TopicPattern;
+use toolkit::value_parsers::{duration_ms, timestamp_ms};
 
 use crate::record_printer::PrintArgs;
 use crate::schema::RegistryArgs;
-use toolkit::topic_pattern::TopicPattern;
-use toolkit::value_parsers::{duration_ms, timestamp_ms};
 
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {

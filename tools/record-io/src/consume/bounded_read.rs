@@ -3,7 +3,6 @@
 //! With a record limit, reading proceeds in rounds: each round reads a bounded offset range from every partition and
 //! sorts the records by timestamp. The web console's search does the same, so both select the same records.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::ops::Range;
@@ -11,12 +10,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use client::{ClientError, Cluster, Consumer, FetchedRecord, Isolation, StartOffset, TopicPartition, list_offsets};
+use ordered::CollectOrdered;
+use toolkit::admin::partial_queries;
+use toolkit::error::{Failure, Outcome};
 
 use super::WriteRecord;
 use super::arguments::ConsumeArgs;
 use super::subscription::Subscription;
-use toolkit::admin::partial_queries;
-use toolkit::error::{Failure, Outcome};
 
 /// The number of offsets read from each partition in the first pass over all partitions. The number grows while few
 /// records match.

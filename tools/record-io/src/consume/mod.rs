@@ -5,7 +5,6 @@ mod bounded_read;
 pub mod share;
 mod subscription;
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -15,18 +14,20 @@ use client::{
     AcquiredRecord, ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, StartOffset,
     TopicPartition, list_offsets,
 };
+use futures_util::future::LocalBoxFuture;
+use ordered::CollectOrdered;
 use record_view::{Coordinator, FilterInput, Part, csv};
 use schemas::LogicalScope;
 use tokio::time::{Instant, timeout, timeout_at};
+use toolkit::admin::partial_queries;
+use toolkit::error::{Failure, Outcome};
+use toolkit::interrupts::Interrupts;
+use toolkit::terminal_output::print_data;
 
 pub use self::arguments::{ConsumeArgs, ReadArgs, ReadSettings};
 use self::subscription::Subscription;
 use crate::record_printer::{RecordFormat, write_record, write_row};
 use crate::schema::Decoder;
-use toolkit::admin::partial_queries;
-use toolkit::error::{Failure, Outcome};
-use toolkit::interrupts::Interrupts;
-use toolkit::terminal_output::print_data;
 
 /// How long to wait for a record at a time if `--timeout-ms` is not set.
 const DEFAULT_POLL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,53 +42,55 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 pub type WriteRecord<'a> = &'a mut dyn FnMut(&mut dyn Write, &FetchedRecord) -> io::Result<bool>;
 
 /// Runs `ottla consume`.
-pub async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Decoder) -> Outcome {
-    let is_csv = args.print.format() == RecordFormat::Csv;
-    if is_csv {
-        if args.read.topics.len() > 1 {
-            return Err(Failure::Usage("CSV output has no topic column; consume one topic at a time".into()));
+pub fn run<'a>(cluster: &'a Cluster, args: &'a ConsumeArgs, mut decoder: Decoder) -> LocalBoxFuture<'a, Outcome> {
+    Box::pin(async move {
+        let is_csv = args.print.format() == RecordFormat::Csv;
+        if is_csv {
+            if args.read.topics.len() > 1 {
+                return Err(Failure::Usage("CSV output has no topic column; consume one topic at a time".into()));
+            }
+            print_data(csv::HEADER_ROW)?;
         }
-        print_data(csv::HEADER_ROW)?;
-    }
-    let scope = if io::stdout().is_terminal() { LogicalScope::All } else { LogicalScope::Decimals };
-    let mut write = |out: &mut dyn Write, record: &FetchedRecord| {
-        let mut decode = |scope| match Coordinator::for_topic(&record.topic) {
-            Some(coordinator) => Ok(decode_coordinator_record(coordinator, record)),
-            None => decoder.decoded(record, scope),
+        let scope = if io::stdout().is_terminal() { LogicalScope::All } else { LogicalScope::Decimals };
+        let mut write = |out: &mut dyn Write, record: &FetchedRecord| {
+            let mut decode = |scope| match Coordinator::for_topic(&record.topic) {
+                Some(coordinator) => Ok(decode_coordinator_record(coordinator, record)),
+                None => decoder.decoded(record, scope),
+            };
+            // Decode all of Avro's logical types, such as dates and decimals, so that a filter matches the same
+            // records as in the web console.
+            if let Some(filter) = &args.filter
+                && !filter.matches(&filter_input(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
+            {
+                return Ok(false);
+            }
+            let decoded = decode(scope)?;
+            match is_csv {
+                true => write_row(out, record, decoded.as_ref())?,
+                false => write_record(out, &args.print, record, decoded.as_ref())?,
+            }
+            Ok(true)
         };
-        // Decode all of Avro's logical types, such as dates and decimals, so that a filter matches the same
-        // records as in the web console.
-        if let Some(filter) = &args.filter
-            && !filter.matches(&filter_input(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
-        {
-            return Ok(false);
+        if let Some(group_id) = args.read.group.as_deref().filter(|_| args.share) {
+            let mut write =
+                |out: &mut dyn Write, acquired: &AcquiredRecord| write(out, &acquired.record).map(|_| args.verdict());
+            return share::read(cluster, group_id, &args.read, &mut write).await.1;
         }
-        let decoded = decode(scope)?;
-        match is_csv {
-            true => write_row(out, record, decoded.as_ref())?,
-            false => write_record(out, &args.print, record, decoded.as_ref())?,
+        if args.is_bounded() && args.read.group.is_none() {
+            return bounded_read::read(cluster, args, &mut write).await;
         }
-        Ok(true)
-    };
-    if let Some(group_id) = args.read.group.as_deref().filter(|_| args.share) {
-        let mut write =
-            |out: &mut dyn Write, acquired: &AcquiredRecord| write(out, &acquired.record).map(|_| args.verdict());
-        return share::read(cluster, group_id, &args.read, &mut write).await.1;
-    }
-    if args.is_bounded() && args.read.group.is_none() {
-        return bounded_read::read(cluster, args, &mut write).await;
-    }
-    let mut read_args = args.read.clone();
-    read_args.settings.isolation = args.isolation();
-    if args.exit_at_end {
-        // A group member cannot skip a partition, so fail before joining the group if any partition is unavailable.
-        let (_, partitions) = Subscription::open(cluster, &read_args).await?;
-        bounded_read::require_all_available(
-            &partial_queries::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
-        )?;
-        (read_args.stops_at_end, read_args.from_beginning) = (true, true);
-    }
-    read(cluster, &read_args, &mut write).await.1
+        let mut read_args = args.read.clone();
+        read_args.settings.isolation = args.isolation();
+        if args.exit_at_end {
+            // A group member cannot skip a partition, so fail before joining the group if any partition is unavailable.
+            let (_, partitions) = Subscription::open(cluster, &read_args).await?;
+            bounded_read::require_all_available(
+                &partial_queries::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
+            )?;
+            (read_args.stops_at_end, read_args.from_beginning) = (true, true);
+        }
+        read(cluster, &read_args, &mut write).await.1
+    })
 }
 
 /// Decodes a coordinator record as JSON. Returns `None` if it cannot be decoded.
@@ -108,10 +111,16 @@ fn filter_part(bytes: &Option<Bytes>) -> Option<Part<'_>> {
 
 /// Writes records to standard output until the record limit, the timeout or an interrupt. Returns the number of
 /// records written, even on failure.
-pub async fn read(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_>) -> (u64, Outcome) {
-    let mut count = 0;
-    let outcome = read_counting(cluster, args, write, &mut count).await;
-    (count, outcome)
+pub fn read<'a>(
+    cluster: &'a Cluster,
+    args: &'a ReadArgs,
+    write: WriteRecord<'a>,
+) -> LocalBoxFuture<'a, (u64, Outcome)> {
+    Box::pin(async move {
+        let mut count = 0;
+        let outcome = read_counting(cluster, args, write, &mut count).await;
+        (count, outcome)
+    })
 }
 
 async fn read_counting(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_>, count: &mut u64) -> Outcome {

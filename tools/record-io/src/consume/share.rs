@@ -4,11 +4,12 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use client::{AcknowledgeType, AcquiredRecord, ClientError, Cluster, ShareConsumer};
+use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, timeout};
-
-use super::{DEFAULT_POLL_TIMEOUT, LEAVE_TIMEOUT, ReadArgs, leave_with_timeout, with_deadline};
 use toolkit::error::Outcome;
 use toolkit::interrupts::Interrupts;
+
+use super::{DEFAULT_POLL_TIMEOUT, LEAVE_TIMEOUT, ReadArgs, leave_with_timeout, with_deadline};
 
 /// The default `max.poll.records` of Kafka's consumers.
 const POLL_RECORDS_MAX: i32 = 500;
@@ -18,27 +19,29 @@ pub type WriteAcquired<'a> = &'a mut dyn FnMut(&mut dyn Write, &AcquiredRecord) 
 
 /// Writes records to standard output until the record limit, the timeout or an interrupt. Returns the number of records
 /// written, even on failure.
-pub async fn read(
-    cluster: &Cluster,
-    group_id: &str,
-    args: &ReadArgs,
-    write: WriteAcquired<'_>,
-) -> (u64, Outcome) {
-    let mut count = 0;
-    let outcome = async {
-        let mut interrupts = Interrupts::new()?;
-        let mut consumer = tokio::select! {
-            joined = join(cluster, group_id, args) => joined?,
-            () = interrupts.next() => return Ok(()),
+pub fn read<'a>(
+    cluster: &'a Cluster,
+    group_id: &'a str,
+    args: &'a ReadArgs,
+    write: WriteAcquired<'a>,
+) -> LocalBoxFuture<'a, (u64, Outcome)> {
+    Box::pin(async move {
+        let mut count = 0;
+        let outcome = async {
+            let mut interrupts = Interrupts::new()?;
+            let mut consumer = tokio::select! {
+                joined = join(cluster, group_id, args) => joined?,
+                () = interrupts.next() => return Ok(()),
+            };
+            let outcome = tokio::select! {
+                outcome = print_records(&mut consumer, args, write, &mut count) => outcome,
+                () = interrupts.next() => Ok(()),
+            };
+            outcome.and(leave_with_timeout(2 * LEAVE_TIMEOUT, consumer.close()).await)
         };
-        let outcome = tokio::select! {
-            outcome = print_records(&mut consumer, args, write, &mut count) => outcome,
-            () = interrupts.next() => Ok(()),
-        };
-        outcome.and(leave_with_timeout(2 * LEAVE_TIMEOUT, consumer.close()).await)
-    };
-    let outcome = outcome.await;
-    (count, outcome)
+        let outcome = outcome.await;
+        (count, outcome)
+    })
 }
 
 async fn join(cluster: &Cluster, group_id: &str, args: &ReadArgs) -> Result<ShareConsumer, ClientError> {

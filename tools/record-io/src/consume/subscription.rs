@@ -6,9 +6,9 @@ use std::time::Duration;
 use client::{ClientError, Cluster, TopicPartition};
 use protocol::ErrorCode;
 use tokio::time::Instant;
+use toolkit::admin::topics;
 
 use super::arguments::ReadArgs;
-use toolkit::admin::topics;
 
 /// The default metadata refresh interval, as in Kafka's clients (`metadata.max.age.ms`).
 const REFRESH_INTERVAL: Duration = Duration::from_secs(300);

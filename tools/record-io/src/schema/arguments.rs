@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use schemas::SchemaKind;
-
-use super::version_json::SchemaReference;
 use toolkit::error::Failure;
 use toolkit::terminal_output::OutputArgs;
+
+use super::version_json::SchemaReference;
 
 /// The Schema Registry option.
 #[derive(Clone, Debug, Default, Args)]

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use toolkit::error::{Failure, Outcome};
 
 use super::registry_client::RegistryClient;
-use toolkit::error::{Failure, Outcome};
 
 /// An association in the registry's JSON format, without the GUID and the timestamps, which a client cannot set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

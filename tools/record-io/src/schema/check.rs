@@ -5,13 +5,13 @@ use std::fmt;
 use http_client::percent_encoded;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use toolkit::error::{Failure, Outcome};
+use toolkit::registry_error::RegistryError;
+use toolkit::terminal_output::print_as;
 
 use super::arguments::SchemaCheckArgs;
 use super::registry_client::RegistryClient;
 use super::request_body;
-use toolkit::error::{Failure, Outcome};
-use toolkit::registry_error::RegistryError;
-use toolkit::terminal_output::print_as;
 
 /// The result of a compatibility check.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]

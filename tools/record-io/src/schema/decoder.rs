@@ -8,13 +8,13 @@ use client::{FetchedRecord, Target};
 use schemas::wire_format::{KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope, Schema};
 use serde::Deserialize;
+use toolkit::error::Failure;
+use toolkit::properties::Properties;
 
 use super::discovery::discover;
 use super::references::load_schema;
 use super::registry_client::RegistryClient;
 use super::version_json::SchemaVersion;
-use toolkit::error::Failure;
-use toolkit::properties::Properties;
 
 /// After this many consecutive unknown schema IDs, the decoder assumes that the records have no schema and merely start
 /// with a zero byte, like the magic byte of a schema ID prefix.
@@ -204,9 +204,9 @@ mod tests {
     use std::sync::mpsc::{Receiver, channel};
 
     use protocol::records::TimestampType;
+    use toolkit::properties::Properties;
 
     use super::*;
-    use toolkit::properties::Properties;
 
     /// Starts a mock registry that sends these responses in order. The returned channel gets one message per request
     /// served.

@@ -2,12 +2,12 @@
 
 use http_client::percent_encoded;
 use serde::Deserialize;
+use toolkit::error::Outcome;
+use toolkit::terminal_output::print_result;
 
 use super::arguments::SchemaDeleteArgs;
 use super::ranges;
 use super::registry_client::RegistryClient;
-use toolkit::error::Outcome;
-use toolkit::terminal_output::print_result;
 
 /// The deleted version numbers in the registry's response.
 #[derive(Deserialize)]

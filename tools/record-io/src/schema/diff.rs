@@ -1,15 +1,15 @@
 //! `ottla schema diff`: shows the differences between two schemas, and whether each can read the other's data.
 
 use schemas::{Difference, Schema};
+use toolkit::error::{Failure, Outcome};
+use toolkit::small_file;
+use toolkit::terminal_output::print_result;
 
 use super::arguments::SchemaDiffArgs;
 use super::pretty::pretty_print;
 use super::references::load_schema;
 use super::registry_client::RegistryClient;
 use super::version_json::SchemaVersion;
-use toolkit::error::{Failure, Outcome};
-use toolkit::small_file;
-use toolkit::terminal_output::print_result;
 
 /// The number of context lines around a change.
 const CONTEXT_LINES: usize = 3;

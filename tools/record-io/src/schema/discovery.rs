@@ -11,13 +11,13 @@ use std::net::IpAddr;
 use client::{ClientError, Connection, Target};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use serde_json::Value;
-
-use super::registry_client::{DEFAULT_PORT, RegistryClient};
 use toolkit::CLIENT_ID;
 use toolkit::admin::nodes;
 use toolkit::connection_settings::DEFAULT_BOOTSTRAP;
 use toolkit::error::Failure;
 use toolkit::properties::Properties;
+
+use super::registry_client::{DEFAULT_PORT, RegistryClient};
 
 const LISTENER_KEY: &str = "ottla.registry.listener";
 const REMEDY: &str = "set --registry URL or $OTTLA_REGISTRY_URL";

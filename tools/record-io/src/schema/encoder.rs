@@ -7,13 +7,13 @@ use http_client::percent_encoded;
 use schemas::wire_format::encode_with_budget;
 use schemas::{Budget, Schema, SchemaKind};
 use serde_json::json;
+use toolkit::error::Failure;
+use toolkit::small_file;
 
 use super::arguments::kind_from_extension;
 use super::references::load_schema;
 use super::registry_client::{RegisterResponse, RegistryClient};
 use super::version_json::{SchemaReference, SchemaVersion};
-use toolkit::error::Failure;
-use toolkit::small_file;
 
 /// An encoder for one schema.
 #[derive(Debug)]

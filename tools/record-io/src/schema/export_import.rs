@@ -1,23 +1,23 @@
 //! `ottla schema export` and `import`: copy a registry's contents to and from files, preserving schema IDs.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
 
 use http_client::percent_encoded;
+use ordered::{CollectOrdered, OrderBy};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use toolkit::error::{Failure, Outcome};
+use toolkit::terminal_output::{OutputArgs, print_result, print_text};
 
 use super::associations::{self, Association};
 use super::references::resolve_in_context;
 use super::registry_client::{RegisterResponse, RegistryClient};
 use super::settings::Setting;
 use super::version_json::SchemaVersion;
-use toolkit::error::{Failure, Outcome};
-use toolkit::terminal_output::{OutputArgs, print_result, print_text};
 
 /// The path that selects standard input or output.
 const PIPE: &str = "-";

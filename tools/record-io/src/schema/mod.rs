@@ -17,28 +17,27 @@ mod version_json;
 
 use std::collections::BTreeMap;
 
-use client::Target;
-use http_client::percent_encoded;
-use schemas::SchemaKind;
-use serde::Serialize;
-use serde_json::{Value, json};
-
 pub use arguments::{RegistryArgs, SchemaArgs};
+use client::Target;
 pub use decoder::{Decoder, Part};
 pub use discovery::locate;
 pub use encoder::Encoder;
+use http_client::percent_encoded;
 pub use registry_client::RegistryClient;
+use schemas::SchemaKind;
+use serde::Serialize;
+use serde_json::{Value, json};
+use toolkit::error::{Failure, Outcome};
+use toolkit::properties::Properties;
+use toolkit::small_file;
+use toolkit::table::Table;
+use toolkit::terminal_output::{print_as, print_result};
 
 use self::arguments::{SchemaCommand, SchemaFileArgs, SchemaListArgs, SchemaRegisterArgs, SchemaShowArgs};
 use self::pretty::pretty_print;
 use self::registry_client::RegisterResponse;
 use self::settings::Setting;
 use self::version_json::SchemaVersion;
-use toolkit::error::{Failure, Outcome};
-use toolkit::properties::Properties;
-use toolkit::small_file;
-use toolkit::table::Table;
-use toolkit::terminal_output::{print_as, print_result};
 
 /// Runs a subcommand. Requests to the registry are blocking.
 pub fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {

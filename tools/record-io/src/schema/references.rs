@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 
 use schemas::{Import, Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
+use toolkit::error::Failure;
 
 use super::registry_client::RegistryClient;
 use super::version_json::{SchemaReference, SchemaVersion};
-use toolkit::error::Failure;
 
 /// The maximum number of direct and transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;

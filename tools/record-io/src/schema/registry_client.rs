@@ -9,11 +9,11 @@ use security::{ClientTls, Secret, SettingLookup, TlsSettings, parse_jaas};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-
-use super::version_json::SchemaVersion;
 use toolkit::error::Failure;
 use toolkit::properties::Properties;
 use toolkit::registry_error::RegistryError;
+
+use super::version_json::SchemaVersion;
 
 const URL_KEY: &str = "schema.registry.url";
 /// The environment variables that supply the URL.

@@ -3,12 +3,12 @@
 use http_client::percent_encoded;
 use serde::Serialize;
 use serde_json::{Value, json};
-
-use super::arguments::SchemaSettingArgs;
-use super::registry_client::RegistryClient;
 use toolkit::error::Outcome;
 use toolkit::registry_error::RegistryError;
 use toolkit::terminal_output::{print_as, print_text};
+
+use super::arguments::SchemaSettingArgs;
+use super::registry_client::RegistryClient;
 
 /// A registry setting, which is either global or set for one subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

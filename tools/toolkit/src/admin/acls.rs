@@ -1,9 +1,9 @@
 //! Describes, creates and deletes ACLs, and formats them as Kafka does.
 
-use ordered::OrderBy;
 use std::fmt;
 
 use client::{ClientError, Connection};
+use ordered::OrderBy;
 use protocol::messages::create_acls::{AclCreation, CreateAclsRequest};
 use protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use protocol::messages::describe_acls::DescribeAclsRequest;

@@ -1,10 +1,10 @@
 //! Describes and alters the configuration of topics, brokers, groups and client metrics subscriptions.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
 use protocol::messages::incremental_alter_configs::{

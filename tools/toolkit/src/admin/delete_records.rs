@@ -3,11 +3,11 @@
 //! A request that is delayed or retried must not delete what the operator never saw. So no leader waits for another, and each
 //! gets fixed offsets and the ID that the topic had at first.
 
-use ordered::CollectOrdered;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection, Retries, TopicMetadata, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::messages::delete_records::{DeleteRecordsByIdRequest, DeleteRecordsPartition, DeleteRecordsTopicById};
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use protocol::{ErrorCode, Uuid};

@@ -1,9 +1,9 @@
 //! The destination of cluster-level requests: any broker, or the active controller (KIP-919).
 
-use ordered::{CollectOrdered, OrderBy};
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection, Target};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::DescribeClusterRequest;

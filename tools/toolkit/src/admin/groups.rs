@@ -1,10 +1,10 @@
 //! Lists, describes and deletes consumer groups of either protocol, and alters their offsets.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::offset_reset::{Plan, commit_request};
 use client::{ClientError, Cluster, Connection, Retries, TopicPartition};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::internal::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};

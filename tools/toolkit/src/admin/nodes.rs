@@ -1,9 +1,9 @@
 //! Broker queries and operations: cluster membership, API versions and log directories.
 
-use ordered::OrderBy;
 use std::sync::Arc;
 
 use client::{ClientError, Cluster, Connection};
+use ordered::OrderBy;
 use protocol::messages::api_versions::ApiVersionsResponse;
 use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult};

@@ -1,10 +1,10 @@
 //! Queries that tolerate a partly unavailable cluster and report which parts are unavailable.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use client::{ClientError, Cluster, Retries, StartOffset, TopicPartition, list_offsets};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
 

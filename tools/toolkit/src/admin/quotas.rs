@@ -1,9 +1,9 @@
 //! Describes and alters the quotas of users, client IDs and IP addresses (KIP-546).
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster};
+use ordered::CollectOrdered;
 use protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestedEntityData, RequestedEntryData,
 };

@@ -1,9 +1,9 @@
 //! Starts, cancels and lists partition reassignments.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Connection, TopicPartition};
+use ordered::CollectOrdered;
 use protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsResponse, ReassignablePartition, ReassignableTopic,
 };

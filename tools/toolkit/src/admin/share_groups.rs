@@ -1,10 +1,10 @@
 //! Describes share groups, and reads, alters and deletes their start offsets.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::BTreeMap;
 
 use client::offset_reset::{Plan, share_request};
 use client::{ClientError, Cluster, Connection, TopicPartition};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };

@@ -1,9 +1,9 @@
 //! Describes streams groups (KIP-1071). Their offsets are managed like those of consumer groups.
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, Connection, StreamsInputs};
+use ordered::OrderBy;
 use protocol::ErrorCode;
 use protocol::messages::streams_group_describe::{self, DescribedGroup, StreamsGroupDescribeRequest, Subtopology};
 

@@ -84,10 +84,7 @@ pub async fn expire(connection: &Connection, hmac: Vec<u8>, period_ms: i64) -> R
 }
 
 /// Describes the tokens of the given owners, or all tokens visible to the caller if `None`.
-pub async fn describe(
-    connection: &Connection,
-    owners: Option<&[Principal<'_>]>,
-) -> Result<Vec<Token>, ClientError> {
+pub async fn describe(connection: &Connection, owners: Option<&[Principal<'_>]>) -> Result<Vec<Token>, ClientError> {
     let owner = |principal: &Principal<'_>| DescribeDelegationTokenOwner {
         principal_type: principal.kind.into(),
         principal_name: principal.name.into(),

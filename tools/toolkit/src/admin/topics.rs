@@ -1,9 +1,9 @@
 //! Creates, lists, describes and deletes topics, and adds partitions.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::{ClientError, Cluster, StartOffset, TopicPartition, list_offsets};
+use ordered::{CollectOrdered, OrderBy};
 use protocol::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };

@@ -1,23 +1,22 @@
 //! Queries transaction state from coordinators and partition leaders, and aborts hanging transactions (KIP-664).
 
-use ordered::OrderBy;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ClientError, Cluster, Connection, Retries, TopicPartition, TransactionalProducer};
+use ordered::OrderBy;
 use protocol::ErrorCode;
+pub use protocol::messages::describe_producers::ProducerState;
 use protocol::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use protocol::messages::describe_transactions::DescribeTransactionsRequest;
+pub use protocol::messages::describe_transactions::TransactionState as TransactionDescription;
+pub(crate) use protocol::messages::list_transactions::TransactionState as TransactionListing;
 use protocol::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 use protocol::records::Codec;
 
 use super::nodes;
-
-pub use protocol::messages::describe_producers::ProducerState;
-pub use protocol::messages::describe_transactions::TransactionState as TransactionDescription;
-pub(crate) use protocol::messages::list_transactions::TransactionState as TransactionListing;
 
 /// The duration filter that matches all transactions.
 pub const ANY_DURATION: i64 = -1;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::{AbortedTransactions, CommitHistory, TopicPartition};
+use foundation::clock::wall_ms;
 use protocol::ErrorCode;
 use protocol::records::{Batch, BatchError, batches};
 use serde_json::{Value, json};
@@ -18,7 +19,6 @@ use tokio::time::timeout;
 use super::super::kafka_client::{AFTER_END, ConsoleSession, LATEST, READ_COMMITTED, unavailable};
 use super::super::{ApiError, check_code};
 use super::{coordinator, positions};
-use foundation::clock::wall_ms;
 
 const HOUR_MS: i64 = 3_600_000;
 const MAX_SAMPLES: usize = 30;

@@ -1,9 +1,10 @@
 //! Describes a group and its members, whatever its type.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::StreamsInputs;
+use foundation::features::{SHARE_GROUPS_VERSION, STREAMS_GROUPS_VERSION};
+use ordered::CollectOrdered;
 use protocol::ErrorCode;
 use protocol::internal::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_group_describe::Member as ConsumerMember;
@@ -18,7 +19,6 @@ use super::super::ApiError;
 use super::super::kafka_client::ConsoleSession;
 use super::group_error;
 use super::share::SHARE;
-use foundation::features::{SHARE_GROUPS_VERSION, STREAMS_GROUPS_VERSION};
 
 /// The protocol type of consumers, in both group protocols.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";

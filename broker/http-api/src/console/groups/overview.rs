@@ -1,9 +1,9 @@
 //! Lists the groups of all coordinators, and reports which coordinators are missing from the result.
 
-use ordered::{CollectOrdered, OrderBy};
 use std::collections::{BTreeMap, BTreeSet};
 
 use client::health::GroupLags;
+use ordered::{CollectOrdered, OrderBy};
 use protocol::messages::ListGroupsRequest;
 use protocol::messages::list_groups::ListedGroup;
 use protocol::{ErrorCode, Uuid};

@@ -1,11 +1,12 @@
 //! Computes consumer positions: committed offsets, end offsets, lag, and the age of the next unread record.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use client::{TimestampLookup, TopicPartition};
+use foundation::clock::wall_ms;
+use ordered::CollectOrdered;
 use protocol::messages::OffsetFetchRequest;
 use protocol::messages::offset_fetch::{OffsetFetchRequestGroup, OffsetFetchResponseGroup};
 use protocol::{ErrorCode, Uuid};
@@ -19,7 +20,6 @@ use super::super::kafka_client::{ConsoleSession, EARLIEST, LATEST, Offsets};
 use super::lag::Lag;
 use super::members::Group;
 use super::share::{self, SHARE};
-use foundation::clock::wall_ms;
 
 /// The maximum number of groups per OffsetFetch request. A group can have thousands of offsets.
 const MAX_GROUPS_PER_REQUEST: usize = 20;

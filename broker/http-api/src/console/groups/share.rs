@@ -1,9 +1,9 @@
 //! The requests for share groups, which have start offsets in place of committed offsets.
 
-use ordered::CollectOrdered;
 use std::collections::BTreeMap;
 
 use client::offset_reset::{Plan, share_request};
+use ordered::CollectOrdered;
 use protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };

@@ -7,13 +7,13 @@ mod tier_exit;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use config::{BrokerConfig, ConfigInput, ConfigSource};
 use protocol::records::{BatchBuilder, batches};
 use state::cluster::{BrokerIncarnation, Command, Image, NO_LEADER, NewTopic, PartitionId, PartitionState};
 use state::replica::{FetchDecision, LeaderResponse};
 use storage::{LogDir, OsDisk, SharedLimits};
 use tempfile::TempDir;
 
-use config::{BrokerConfig, ConfigInput, ConfigSource};
 use crate::fixture::register_broker;
 use crate::read::{FetchTarget, PartitionRead, ReadLimits, TopicKey, read_in_order};
 use crate::*;
@@ -120,7 +120,8 @@ impl TestCluster {
 
     async fn append_batch(&self, broker: i32, batch: Bytes) -> AppendOutcome {
         let partition = self.nodes[&broker].partitions.leader_by_name(TOPIC, 0);
-        let partition = partition.map_err(|_| foundation::error::AppendRejection::Log(storage::AppendError::NotLeader))?;
+        let partition =
+            partition.map_err(|_| foundation::error::AppendRejection::Log(storage::AppendError::NotLeader))?;
         let job = AppendJob::new(partition, batch, ResponseIndex::default());
         let job = append_batches(vec![job], true).await.remove(0);
         job.result.unwrap().map(|(_, receiver)| receiver.expect("the append waits for replication"))

@@ -92,10 +92,8 @@ async fn acks_all_is_rejected_below_min_isr() {
     assert!(matches!(rejected, Err(foundation::error::AppendRejection::NotEnoughReplicas)));
     assert_eq!(brokers.partition(1).log_end_offset(), 0);
     let partition = brokers.partition(1);
-    let internal = partition
-        .append_internal(crate::fixture::record(), storage::TransactionCheck::Off, 0)
-        .await
-        .unwrap();
+    let internal =
+        partition.append_internal(crate::fixture::record(), storage::TransactionCheck::Off, 0).await.unwrap();
     assert_eq!(internal.await.unwrap(), Err(ErrorCode::NOT_ENOUGH_REPLICAS));
 }
 
@@ -121,10 +119,7 @@ async fn controlled_shutdown_waits_for_followers_to_catch_up() {
     brokers.replicate_until_converged().await;
     let append_one = |acks_all| {
         let leader = brokers.nodes[&1].partitions.leader_by_name(TOPIC, 0).unwrap();
-        append_batches(
-            vec![AppendJob::new(leader, crate::fixture::record(), ResponseIndex::default())],
-            acks_all,
-        )
+        append_batches(vec![AppendJob::new(leader, crate::fixture::record(), ResponseIndex::default())], acks_all)
     };
     assert!(append_one(false).await.remove(0).result.unwrap().is_ok());
     brokers.partition(1).flush().unwrap();

@@ -7,10 +7,10 @@
 use std::io;
 
 use bytes::Bytes;
+use foundation::memory::Memory;
 
 use super::message_walker::{Layout, ResponseCosts, Walker};
 use super::split::PagePosition;
-use foundation::memory::Memory;
 
 /// Response items are buffered up to this size before they are charged to a memory budget or spilled to disk.
 const BUFFER_BYTES: usize = 32 << 10;

@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use foundation::memory::Memory;
 use protocol::ErrorCode;
 use protocol::api::{Message, Request};
 use protocol::frame::{encode_response, skip_response_header};
@@ -8,7 +9,6 @@ use protocol::wire::{Decoder, Encoder};
 use super::message_walker::{Shape, Walker};
 use super::*;
 use crate::dispatch::{ROUTES, Route};
-use foundation::memory::Memory;
 
 fn route_for_key(key: i16) -> &'static Route {
     ROUTES.iter().find(|route| route.key == key).unwrap()

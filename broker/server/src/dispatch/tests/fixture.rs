@@ -4,7 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::RunningBroker;
 use bytes::Bytes;
+use config::{ConfigInput, ConfigSource};
+use context::ConnectionInfo;
+use foundation::memory::Frame;
+use foundation::principal::Principal;
 use protocol::Uuid;
 use protocol::messages::{InitProducerIdRequest, OffsetCommitRequest};
 use state::acl::{Operation, PatternType, Permission, ResourceType, WILDCARD};
@@ -17,11 +22,6 @@ use super::api_case::{RequestParams, decode, encode};
 use super::group_requests::offset_commit;
 use super::topic_requests::init_producer_id;
 use super::{EncodedOutcome, start};
-use config::{ConfigInput, ConfigSource};
-use context::ConnectionInfo;
-use foundation::memory::Frame;
-use foundation::principal::Principal;
-use broker::RunningBroker;
 
 /// `EXISTING` names an existing topic, group and transactional id. `MISSING` has the same length and names nothing.
 pub(super) const EXISTING: &str = "xist-one";

@@ -11,10 +11,10 @@ use clap::Args;
 use client::Cluster;
 use config_files::{Change, DeclaredTopic, ParsedTopic, Plan};
 use serde::Serialize;
-
-use crate::declaration_files;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
+
+use crate::declaration_files;
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicApplyArgs {

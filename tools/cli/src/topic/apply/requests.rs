@@ -6,11 +6,11 @@ use client::{ClientError, Cluster, PartitionMetadata, TopicMetadata, TopicPartit
 use config_files::{Change, DeclaredTopic, ExistingTopic, PARTITIONS};
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
 use protocol::{ErrorCode, Uuid};
-
 use toolkit::admin::configs::{self, ResourceType};
 use toolkit::admin::reassignments;
 use toolkit::admin::topics::{self, BROKER_DEFAULT};
 use toolkit::error::Outcome;
+
 use crate::reassignment::replication_factor;
 
 /// Returns the topic's ID and current state, or `None` if it does not exist.
