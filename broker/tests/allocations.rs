@@ -153,7 +153,7 @@ fn idle_tls_connection_bytes(address: SocketAddr, ca_pem: &str) -> i64 {
     };
     let tls = ClientTls::load(&TlsSettings::for_client(&get).unwrap()).unwrap().config();
     // The request fills a whole TLS record, so that a buffer which keeps its largest size is noticed.
-    let large = ApiVersionsRequest { client_software_name: "a".repeat(30_000).into(), ..ApiVersionsRequest::default() };
+    let large = ApiVersionsRequest { client_software_name: "a".repeat(30_000), ..ApiVersionsRequest::default() };
     let request = encode(&large, 3);
     let connect = || {
         let name = ServerName::try_from("localhost").unwrap();

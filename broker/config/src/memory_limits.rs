@@ -47,9 +47,9 @@ pub struct Limits {
     /// The maximum bytes of log segments that are memory-mapped for reading at a time.
     pub mapped_window_bytes: u64,
     /// The maximum number of groups per coordinator.
-    pub(crate) max_groups: usize,
+    pub max_groups: usize,
     /// The maximum number of transactional ids per coordinator.
-    pub(crate) max_transactional_ids: usize,
+    pub max_transactional_ids: usize,
     /// The budget for message sets that were down-converted for old consumers and not sent yet. It also limits the size
     /// of one batch's records during conversion.
     pub conversion_bytes: usize,

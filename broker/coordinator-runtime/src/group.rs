@@ -167,7 +167,7 @@ impl GroupCoordinators {
 
     /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
     /// Returns false if the caller must retry, because this broker has no leadership lease from the controller yet.
-    pub(super) fn apply_image(&self, image: &Image) -> bool {
+    pub fn apply_image(&self, image: &Image) -> bool {
         self.coordinators.apply_image(image)
     }
 

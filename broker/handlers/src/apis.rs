@@ -5,6 +5,7 @@ use protocol::messages::delete_records::DeleteRecordsByIdRequest;
 use protocol::messages::*;
 
 /// The APIs of this crate, without ApiVersions and Envelope, which need the complete dispatch table.
+#[allow(clippy::too_many_lines)] // A table.
 pub fn apis() -> Vec<Api> {
     vec![
         async_immediate::<ListOffsetsRequest, _, _>(0..=11, crate::list_offsets::handle),

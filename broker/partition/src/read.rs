@@ -83,6 +83,7 @@ impl LogSlice {
     };
 
     /// The size of the records in bytes.
+    #[allow(clippy::len_without_is_empty)]
     pub fn len(&self) -> usize {
         self.records.len()
     }

@@ -171,7 +171,7 @@ pub(super) mod tests {
             .collect()
     }
 
-    pub async fn send_all(writer: &mut impl WriteHalf, mut chunks: VecDeque<Bytes>) {
+    pub(crate) async fn send_all(writer: &mut impl WriteHalf, mut chunks: VecDeque<Bytes>) {
         while let Some(front) = chunks.front() {
             let total: usize = chunks.iter().map(Bytes::len).sum();
             let mut sent = writer.send(&chunks).await.unwrap();

@@ -98,7 +98,7 @@ fn dump_segment(out: &mut Printer<impl Write>, path: &Path, with_records: bool) 
     out.line(|out| writeln!(out, "{name}  {size} bytes"), || json!({ "segment": { "path": name, "bytes": size } }))?;
     let mut batches = BatchReader::open(path, 0, u64::MAX)?;
     let (mut position, mut count, mut is_intact) = (0, 0_u64, true);
-    while let Some(bytes) = batches.next().map_err(with_path)? {
+    while let Some(bytes) = batches.next_batch().map_err(with_path)? {
         let Ok(batch) = Batch::parse(&bytes) else { break };
         is_intact &= batch.is_crc_valid();
         out.line(|out| write_batch(out, &batch, position), || batch_json(&batch, position))?;

@@ -86,7 +86,7 @@ async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
 pub(super) fn client_properties(parsed: &ParsedArgs) -> Result<Properties, Failure> {
     let file = Properties::load_unresolved_client(parsed.value("command-config")?)?;
     let raw_group_id = file.get("group.id").map(|id| id.trim().to_owned());
-    let settings = file.add(parsed.values("command-property"))?.resolve()?;
+    let settings = file.with_settings(parsed.values("command-property"))?.resolve()?;
     // If the file's `group.id` is a config provider reference (`${...}`), compare its resolved value with `--group`.
     let from_file = raw_group_id
         .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });

@@ -66,7 +66,7 @@ async fn produce(parsed: &ParsedArgs, reader: &str) -> Outcome {
     let topic = parsed.required("topic")?;
     let bootstrap = parsed.required("bootstrap-server")?;
     let mut settings = Properties::load_unresolved_client(parsed.value("command-config")?)?
-        .add(parsed.values("command-property"))?
+        .with_settings(parsed.values("command-property"))?
         .resolve()?;
     let reader = LineReader::new(parsed, reader)?;
     let codec = match parsed.value("compression-codec")? {
@@ -119,7 +119,7 @@ impl LineReader {
     fn new(parsed: &ParsedArgs, default_class: &str) -> Result<LineReader, Failure> {
         let class = parsed.value("line-reader")?.unwrap_or(default_class);
         let given = parsed.values("reader-property");
-        let mut settings = Properties::load(parsed.value("reader-config")?)?.add(given)?;
+        let mut settings = Properties::load(parsed.value("reader-config")?)?.with_settings(given)?;
         let mut flag = |key: &str| settings.take_flag(key).unwrap_or(false);
         let (parses_key, parses_headers, ignores_errors) =
             (flag("parse.key"), flag("parse.headers"), flag("ignore.error"));

@@ -73,7 +73,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         return Err(Failure::Usage("Exactly one of the following arguments is required: [topic], [include]".into()));
     }
     let mut settings = Properties::load_unresolved_client(parsed.value("command-config")?)?
-        .add(parsed.values("command-property"))?
+        .with_settings(parsed.values("command-property"))?
         .resolve()?;
     let count = record_count(parsed)?;
     let record_timeout = Duration::from_millis(parsed.number("timeout")?.unwrap_or(DEFAULT_TIMEOUT_MS));

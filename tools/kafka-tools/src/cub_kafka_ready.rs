@@ -30,7 +30,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let (count, seconds) = (number(count)? as usize, number(seconds)?);
     let mut properties = Properties::load_client(parsed.value("config")?)?;
     if let Some(protocol) = parsed.value("security-protocol")? {
-        properties = properties.add(std::iter::once(format!("security.protocol={protocol}").as_str()))?;
+        properties = properties.with_settings(std::iter::once(format!("security.protocol={protocol}").as_str()))?;
     }
     let security = security_settings(&mut properties)?;
     let target = Target { bootstrap: parsed.required("bootstrap-server")?.into(), security };

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     fn printed(settings: &[&str], key: Option<&'static [u8]>) -> String {
-        let mut settings = Properties::default().add(settings.iter().copied()).unwrap();
+        let mut settings = Properties::default().with_settings(settings.iter().copied()).unwrap();
         let record = FetchedRecord {
             topic: "t".into(),
             partition: 1,
@@ -233,7 +233,8 @@ mod tests {
             "256\tv\n"
         );
         assert_eq!(key("org.apache.kafka.common.serialization.StringDeserializer", b"k"), "k\tv\n");
-        let mut unknown = Properties::default().add(["value.deserializer=com.example.Own"].into_iter()).unwrap();
+        let mut unknown =
+            Properties::default().with_settings(["value.deserializer=com.example.Own"].into_iter()).unwrap();
         assert!(RecordFormat::new(&mut unknown).is_err());
     }
 }

@@ -46,10 +46,10 @@ impl Formatter {
     /// Creates the formatter named by `--formatter`, or `default_class` by default. Fails if the class is not built in.
     pub(crate) fn new(parsed: &ParsedArgs, default_class: &str) -> Result<Formatter, Failure> {
         let given = parsed.values("formatter-property");
-        let mut settings = Properties::load(parsed.value("formatter-config")?)?.add(given)?;
+        let mut settings = Properties::load(parsed.value("formatter-config")?)?.with_settings(given)?;
         for (flag, key) in [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")] {
             if let Some(class) = parsed.value(flag)? {
-                settings = settings.add(std::iter::once(format!("{key}={class}").as_str()))?;
+                settings = settings.with_settings(std::iter::once(format!("{key}={class}").as_str()))?;
             }
         }
         let class = parsed.value("formatter")?.unwrap_or(default_class);

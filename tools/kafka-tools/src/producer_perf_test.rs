@@ -63,7 +63,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let topic_name = parsed.required("topic")?;
     let workload = parse_workload(parsed)?;
     let mut settings = Properties::load_unresolved_client(parsed.value("command-config")?)?
-        .add(parsed.values("command-property"))?
+        .with_settings(parsed.values("command-property"))?
         .resolve()?;
     let from_settings = settings.take("bootstrap.servers");
     let bootstrap = parsed.value("bootstrap-server")?.map(str::to_owned).or(from_settings);
@@ -245,7 +245,8 @@ mod tests {
 
     #[test]
     fn non_numeric_batch_size_is_rejected() {
-        let read = |setting: &[&str]| batch_bytes(&mut Properties::default().add(setting.iter().copied()).unwrap());
+        let read =
+            |setting: &[&str]| batch_bytes(&mut Properties::default().with_settings(setting.iter().copied()).unwrap());
         assert_eq!((read(&[]).unwrap(), read(&["batch.size=100"]).unwrap()), (BATCH_BYTES, 100));
         for wrong in ["batch.size=16k", "batch.size=-1", "batch.size="] {
             let error = read(&[wrong]).unwrap_err().to_string();

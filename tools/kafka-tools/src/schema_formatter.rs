@@ -78,8 +78,8 @@ pub(super) fn registry(parsed: &ParsedArgs, settings: &mut Properties) -> Result
         .iter()
         .any(|key| registry_settings.get(key).or(registry_settings.get(&format!("schema.registry.{key}"))).is_some());
     let uses_tls = url.is_none() && has_login && {
-        let client =
-            Properties::load_client(parsed.value("command-config")?)?.add(parsed.values("command-property"))?;
+        let client = Properties::load_client(parsed.value("command-config")?)?
+            .with_settings(parsed.values("command-property"))?;
         client.get("security.protocol").is_some_and(|protocol| protocol.to_ascii_uppercase().contains("SSL"))
     };
     let registry = RegistryClient::find(url, &registry_settings, bootstrap, uses_tls)?;

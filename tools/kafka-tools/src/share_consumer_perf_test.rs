@@ -83,7 +83,7 @@ impl Totals {
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let (bootstrap, topics) = (parsed.required("bootstrap-server")?, [parsed.required("topic")?.to_owned()]);
     let mut settings = Properties::load_unresolved_client(parsed.value("command-config")?)?
-        .add(parsed.values("command-property"))?
+        .with_settings(parsed.values("command-property"))?
         .resolve()?;
     let run = Arc::new(Run::new(parsed, &mut settings)?);
     let consumers = parsed.number::<usize>("threads")?.unwrap_or(1);

@@ -105,7 +105,7 @@ impl Properties {
 
     /// Adds `key=value` settings, overriding existing ones. As in Kafka's tools, a key without `=` has an empty value.
     /// Fails on an empty key.
-    pub fn add<'a>(mut self, settings: impl Iterator<Item = &'a str>) -> Result<Properties, Failure> {
+    pub fn with_settings<'a>(mut self, settings: impl Iterator<Item = &'a str>) -> Result<Properties, Failure> {
         for setting in settings {
             let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
             if key.trim().is_empty() {
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn security_properties_are_consumed_or_rejected() {
-        let with = |settings: &[&str]| Properties::default().add(settings.iter().copied()).unwrap();
+        let with = |settings: &[&str]| Properties::default().with_settings(settings.iter().copied()).unwrap();
         let mut properties = with(&["security.protocol=SSL", "enable.ssl.certificate.verification=false", "acks=1"]);
         assert!(properties.has_security());
         assert!(properties.take_security().unwrap().tls.is_some());
@@ -203,7 +203,7 @@ mod tests {
         assert!(with(&["security.protocol=PLAINTEXT"]).take_security().unwrap().tls.is_none());
         assert!(with(&["security.protocol=SASL_SSL"]).take_security().is_err(), "SASL without a username");
         assert_eq!(with(&["nothing"]).get("nothing"), Some(""), "parsed as in Kafka's tools");
-        assert!(Properties::default().add(["=x"].into_iter()).is_err());
+        assert!(Properties::default().with_settings(["=x"].into_iter()).is_err());
     }
 
     #[test]
@@ -213,7 +213,7 @@ mod tests {
         let reference = format!("client.id=${{file:{}:id}}", secrets.path().display());
         let class = "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider";
         let resolved = |settings: &[&str]| {
-            let properties = Properties::default().add(settings.iter().copied()).unwrap();
+            let properties = Properties::default().with_settings(settings.iter().copied()).unwrap();
             properties.resolve().map(|all| format!("{:?}", all.0)).map_err(|failure| failure.to_string())
         };
         let all = resolved(&["config.providers=file", class, &reference, "acks=1 "]);

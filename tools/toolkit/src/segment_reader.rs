@@ -27,7 +27,7 @@ impl BatchReader {
     }
 
     /// Returns the bytes of the next batch, or `None` if no complete batch follows.
-    pub fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub fn next_batch(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut bytes = Vec::with_capacity(HEADER_BYTES);
         (&mut self.file).take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
         let Some(length) = bytes.get(8..HEADER_BYTES) else { return Ok(None) };

@@ -398,6 +398,7 @@ impl ConfigSource {
 
 impl BrokerConfig {
     /// Builds the static configuration from valid `key=value` assignments.
+    #[allow(clippy::unwrap_used)]
     pub fn for_tests(set: &[&str]) -> BrokerConfig {
         let set = set.iter().map(|text| text.to_string()).collect();
         let (source, _) = ConfigSource::load(&crate::ConfigInput { set, ..Default::default() }).unwrap();

@@ -16,6 +16,12 @@ pub struct Histogram {
     before: [[AtomicU64; BUCKETS]; 2],
 }
 
+impl Default for Histogram {
+    fn default() -> Histogram {
+        Histogram::new()
+    }
+}
+
 impl Histogram {
     pub const fn new() -> Histogram {
         Histogram {

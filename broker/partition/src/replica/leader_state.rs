@@ -13,21 +13,21 @@ use super::log_start::{AwaitedFollower, UNSAVED_LOG_START};
 use crate::DurabilityResult;
 
 /// A request waiting for records to be committed.
-pub struct CommitWaiter {
+pub(crate) struct CommitWaiter {
     /// The epoch in which the records were appended.
-    pub leader_epoch: i32,
+    pub(crate) leader_epoch: i32,
     /// The offset after the last record that the request is waiting for.
-    pub end_offset: i64,
+    pub(crate) end_offset: i64,
     /// Whether the records must also be flushed locally, regardless of the topic's durability setting.
-    pub needs_flush: bool,
-    pub sender: oneshot::Sender<DurabilityResult>,
+    pub(crate) needs_flush: bool,
+    pub(crate) sender: oneshot::Sender<DurabilityResult>,
 }
 
 /// A waiter's channel and the result to send on it.
 pub(super) type CompletedWaiter = (oneshot::Sender<DurabilityResult>, DurabilityResult);
 
 impl CommitWaiter {
-    pub fn fail(self, error: ErrorCode) -> CompletedWaiter {
+    pub(crate) fn fail(self, error: ErrorCode) -> CompletedWaiter {
         (self.sender, Err(error))
     }
 }

@@ -289,7 +289,7 @@ impl Partition {
     }
 
     /// Notifies the leader state and followers of an append, and registers `waiter` for the commit.
-    pub(super) fn on_append(self: &Arc<Self>, append: &LeaderAppend, mut waiter: Option<CommitWaiter>) {
+    pub(crate) fn on_append(self: &Arc<Self>, append: &LeaderAppend, mut waiter: Option<CommitWaiter>) {
         if append.new_bytes > 0 {
             self.feeds.notify(self.key());
         }

@@ -60,8 +60,9 @@ pub(super) fn dump_offset_index(
         if entry_index > 0 && entry.offset == base_offset {
             break;
         }
-        let found =
-            BatchReader::open(&log, entry.position, check.max_message_bytes)?.next().map_err(io_error_at(&log))?;
+        let found = BatchReader::open(&log, entry.position, check.max_message_bytes)?
+            .next_batch()
+            .map_err(io_error_at(&log))?;
         let Some(batch) = found.as_deref().and_then(|bytes| Batch::parse(bytes).ok()) else {
             outcome = Err(Failure::Input(format!(
                 "{}: no batch of at most {} bytes found at position {}, where the index has offset {}",
@@ -195,7 +196,7 @@ fn check_length(path: &Path, bytes: &[u8], entry_bytes: usize, prefix: &str) -> 
 /// timestamp.
 fn find_batch(log: &Path, position: u64, offset: i64) -> Result<Option<(i64, i64)>, Failure> {
     let mut batches = BatchReader::open(log, position, u64::MAX)?;
-    while let Some(bytes) = batches.next().map_err(io_error_at(log))? {
+    while let Some(bytes) = batches.next_batch().map_err(io_error_at(log))? {
         let Ok(batch) = Batch::parse(&bytes) else { break };
         if batch.last_offset() < offset {
             continue;

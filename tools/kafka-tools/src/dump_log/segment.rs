@@ -31,7 +31,7 @@ pub(super) fn dump(
     write_heading(out, path, name)?;
     let mut batches = BatchReader::open(path, 0, options.max_bytes)?;
     let (mut position, mut last_offset, mut gaps) = (0, None, Vec::new());
-    while let Some(bytes) = batches.next().map_err(io_error_at(path))? {
+    while let Some(bytes) = batches.next_batch().map_err(io_error_at(path))? {
         let Ok(batch) = Batch::parse(&bytes) else { break };
         write_batch(out, &batch, position)?;
         if options.print_records {

@@ -237,7 +237,7 @@ mod tests {
             assert_eq!(default_url("http", bootstrap), url);
         }
         let find = |option, settings: &[&str]| {
-            let properties = Properties::default().add(settings.iter().copied()).unwrap();
+            let properties = Properties::default().with_settings(settings.iter().copied()).unwrap();
             RegistryClient::find(option, &properties, "k:1", false).unwrap()
         };
         let configured = find(Some("https://a/x,http://b"), &["schema.registry.basic.auth.user.info=me:pw"]).unwrap();
@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_client_of_tls_brokers_sends_no_password_to_a_guessed_or_remote_plain_registry() {
-        let login = Properties::default().add(["basic.auth.user.info=me:pw"].into_iter()).unwrap();
+        let login = Properties::default().with_settings(["basic.auth.user.info=me:pw"].into_iter()).unwrap();
         let guess = |properties, uses_tls| RegistryClient::on_default_port("k:1", properties, uses_tls).unwrap();
         assert_eq!(guess(&login, true).url(), "https://k:8081");
         assert_eq!(guess(&login, false).url(), "http://k:8081");
