@@ -59,12 +59,21 @@ fn affected_packages(files: &[String]) -> Result<BTreeSet<String>, String> {
     };
     let changed: BTreeSet<_> =
         if is_global { members.iter().collect() } else { files.iter().filter_map(owner).collect() };
-    let mut affected = BTreeSet::new();
-    for (name, _) in changed {
-        affected.extend(self::members(&["--edges", "normal,dev", "--invert", name])?.into_iter().map(|(name, _)| name));
-    }
+    let changed = changed.into_iter().map(|(name, _)| name.clone()).collect();
+    // A dev-dependency affects only the tests of the crate that declares it, and not that crate's dependents.
+    let mut affected = dependents(&dependents(&changed, &["--edges", "normal"])?, &["--edges", "dev", "--depth", "1"])?;
     affected.retain(|name| !TOP_PACKAGES.contains(&name.as_str()));
     Ok(affected)
+}
+
+/// `packages`, and the crates that depend on them within the limits that `args` give to `cargo tree`.
+fn dependents(packages: &BTreeSet<String>, args: &[&str]) -> Result<BTreeSet<String>, String> {
+    let mut all = packages.clone();
+    if !packages.is_empty() {
+        let roots = packages.iter().flat_map(|name| ["--invert", name]);
+        all.extend(members(&roots.chain(args.iter().copied()).collect::<Vec<_>>())?.into_iter().map(|(name, _)| name));
+    }
+    Ok(all)
 }
 
 /// The name and the directory of each workspace member that `cargo tree` prints. The binary's directory is empty.
@@ -95,9 +104,15 @@ mod tests {
 
     #[test]
     fn crates_are_selected_through_the_dependency_graph() {
-        assert_eq!(affected("broker/record-handlers/src/fetch.rs"), ["broker"]);
-        assert_eq!(affected("broker/coordinators/src/group/mod.rs"), ["broker", "coordinators"]);
-        assert_eq!(affected("broker/console/src/lib.rs"), ["broker", "console"]);
+        // These start a broker in their tests.
+        assert_eq!(
+            affected("broker/src/run.rs"),
+            ["broker", "handlers", "http-api", "mirror", "registry-service", "server"]
+        );
+        let of_fetch = affected("broker/record-handlers/src/fetch.rs");
+        let has = |name: &str| of_fetch.iter().any(|package| package == name);
+        assert!(has("record-handlers") && has("metrics") && !has("context") && !has("partition"), "{of_fetch:?}");
+        assert!(affected("broker/console/src/lib.rs").contains(&"console".to_owned()));
         assert_eq!(affected("docs/limits.md"), [""; 0]);
         assert!(affected("Cargo.lock").contains(&"xtask".to_owned()));
     }

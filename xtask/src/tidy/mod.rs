@@ -78,7 +78,7 @@ fn check_name(file: &str, violations: &mut Vec<String>) {
         violations.push(format!("{file}: the name {stem} is too generic; name the file for its contents"));
     }
     let parts: Vec<&str> = file.split('/').collect();
-    if let [.., crate_name, "src", _] = parts[..]
+    if let [crate_name, "src", _] = parts[..]
         && stem.starts_with(&format!("{crate_name}_"))
     {
         violations.push(format!("{file}: repeats its crate's name"));

@@ -266,8 +266,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "coordinators-load-only-on-request",
         file: "broker/coordinator-runtime/src/transaction.rs",
-        find: "    pub(crate) fn start_existing(&self) {\n        self.coordinators.start_existing();\n",
-        replace: "    pub(crate) fn start_existing(&self) {\n",
+        find: "    pub fn start_existing(&self) {\n        self.coordinators.start_existing();\n",
+        replace: "    pub fn start_existing(&self) {\n",
         package: "ottla",
         target: "system",
         test: "transactions::open_and_committed_transactions_survive_broker_crash",
