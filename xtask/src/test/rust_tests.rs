@@ -21,7 +21,8 @@ const OWNERS: &str = include_str!("rust_tests.txt");
 /// The checks of `--changed`, which take their tests from `CHANGED_OWNERS`.
 const CHANGED_CHECKS: [&str; 2] = ["crates", "binary"];
 const CHANGED_OWNERS: [&str; 4] = ["unit", "integration", "os-faults", "oracles"];
-const TEST_TIMEOUT: Duration = Duration::from_mins(15);
+/// The simulation's seeds are one test, which runs at a low priority and can wait long for a core.
+const TEST_TIMEOUT: Duration = Duration::from_mins(40);
 
 /// One test that has run.
 #[derive(Clone, Debug, PartialEq, Eq)]
