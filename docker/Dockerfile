@@ -2,13 +2,16 @@
 # the same code for the single layer, so only the settings at the end of this file have to be kept in sync.
 #
 #   docker build -f docker/Dockerfile -t ottla .
+#
+# The last step of that build needs 4 GiB of memory. On a smaller machine, add `--build-arg PROFILE=release`.
 
 FROM docker.io/library/rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends musl-tools
 WORKDIR /src
 COPY . .
+ARG PROFILE=dist
 RUN rustup target add "$(uname -m)-unknown-linux-musl" \
-    && cargo xtask image --layer /layer.tar \
+    && cargo xtask image --profile "$PROFILE" --layer /layer.tar \
     && mkdir /rootfs && tar --extract --file /layer.tar --directory /rootfs --numeric-owner --preserve-permissions
 
 FROM scratch

@@ -27,7 +27,7 @@ use std::time::Duration;
 /// current size, so that growth is a decision.
 const IMAGE_BYTES_MAX: usize = 18 << 20;
 /// Size limit of the shipped binary.
-const PROGRAM_BYTES_MAX: usize = 45_000_000;
+const PROGRAM_BYTES_MAX: usize = 35_000_000;
 /// The Cargo profile of the released image. Every full test run builds that image, and the client test suites use its
 /// binary.
 const SHIPPED_PROFILE: &str = "dist";
