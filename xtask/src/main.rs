@@ -47,7 +47,7 @@ usage: cargo xtask <command>
   simulate long --seeds ...           the same, in a build that is slower to make and a third faster to run
   simulate --seed SEED [--log LEVEL]  replay one of those runs with a trace
   simulate quorum [SEEDS | --seed N]  run the metadata quorum on a simulated network, disk and clock
-  gate [--build-only]                 check for performance regressions
+  gate                                check for performance regressions
   mutants [--times N] [NAME...]       inject known bugs and check that a test catches each
   mutants simulated [--seeds N] [NAME...]  count the seeds that the simulation needs to find known bugs
   oracle <command>                    run Apache Kafka and its tools, or fetch its message schemas

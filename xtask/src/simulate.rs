@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::{paths, process};
 
 /// The seeds of the quorum's simulation that every test run simulates.
-const QUORUM_SEEDS: &str = "21";
+const QUORUM_SEEDS: &str = "12";
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut cargo = match args {

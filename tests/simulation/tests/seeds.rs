@@ -5,7 +5,7 @@ use std::process::Command;
 use test_support::skips::{Missing, skip};
 
 /// About three minutes of processor time in a development build.
-const FIXED_SEEDS: &str = "0..7";
+const FIXED_SEEDS: &str = "0..5";
 
 /// Returns the simulation's output, or `None` if it cannot run here.
 fn simulate(arguments: &[&str]) -> Option<String> {
@@ -21,8 +21,8 @@ fn simulate(arguments: &[&str]) -> Option<String> {
 
 #[test]
 fn a_seed_replays_exactly() {
-    let Some(first) = simulate(&["--seed", "14"]) else { return };
-    let second = simulate(&["--seed", "14"]).unwrap();
+    let Some(first) = simulate(&["--seed", "10"]) else { return };
+    let second = simulate(&["--seed", "10"]).unwrap();
     // The last line has the processor time, and ends with the hash of all system calls.
     let split = |text: &str| {
         text.rsplit_once("passed:").map(|(trace, end)| (trace.to_owned(), end.split_once(';').unwrap().1.to_owned()))

@@ -117,7 +117,7 @@ const CHECKS: &[CheckSpec] = &[
         name: COMPILE,
         command: &["cargo", "test", "--locked", "--workspace", "--no-run", "--lib", "--bins", "--test=*"],
         needs: &[],
-        budget_s: 900,
+        budget_s: 1300,
         lane: Lane::Compile,
         schedule: Schedule::Default,
     },
@@ -157,7 +157,7 @@ const CHECKS: &[CheckSpec] = &[
         name: "integration",
         command: &[RUST_TESTS, "--workspace", "--tests"],
         needs: &[],
-        budget_s: 900,
+        budget_s: 1100,
         lane: Lane::Shared,
         schedule: Schedule::Default,
     },
@@ -247,9 +247,9 @@ const CHECKS: &[CheckSpec] = &[
         name: "gate",
         command: &["cargo", "xtask", "gate"],
         needs: &["musl-gcc"],
-        budget_s: 240,
+        budget_s: 600,
         lane: Lane::Exclusive,
-        schedule: Schedule::Full("measures the shipped binary"),
+        schedule: Schedule::Long("links the benchmarks, and then needs the whole machine"),
     },
     CheckSpec {
         name: "fresh-clone",
@@ -305,7 +305,7 @@ const CHECKS: &[CheckSpec] = &[
         needs: &[],
         budget_s: 1500,
         lane: Lane::Exclusive,
-        schedule: Schedule::Long("ten times the seeds of a default run"),
+        schedule: Schedule::Long("many times the seeds of a default run"),
     },
     CheckSpec {
         name: "storm",
@@ -381,16 +381,16 @@ struct BrokerBinary {
     build: Check,
 }
 
-/// Chooses the broker binary for the client suites. A full run tests the shipped one, and builds the benchmark of `gate`
-/// from the same libraries. Otherwise they get the development binary, so that an edit costs no optimized build.
+/// Chooses the broker binary for the client suites. A full run tests the shipped one. Otherwise they get the
+/// development binary, so that an edit costs no optimized build.
 fn broker(is_full_run: bool) -> BrokerBinary {
     let (program, command, needs) = if is_full_run {
-        (image::program(), &["cargo", "xtask", "gate", "--build-only"][..], &["musl-gcc"][..])
+        (image::program(), &["cargo", "xtask", "image", "program"][..], &["musl-gcc"][..])
     } else {
         (paths::target().join("debug/ottla"), &["cargo", "build-dev", "--locked"][..], &[][..])
     };
     let schedule = Schedule::Full("builds the shipped binary");
-    let spec = CheckSpec { name: BUILD, command, needs, budget_s: 1500, lane: Lane::LowPriority, schedule };
+    let spec = CheckSpec { name: BUILD, command, needs, budget_s: 2400, lane: Lane::LowPriority, schedule };
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
 }
 

@@ -118,7 +118,8 @@ fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult>
 }
 
 /// Runs the `shared` checks and the client suites, at most two at a time, because more cause timeouts on a small
-/// machine. The `low_priority` checks run alongside, starting with the build that the client suites need.
+/// machine. The build that the client suites need runs alongside the `shared` checks. The other `low_priority` checks follow
+/// those, so that they use the core that the build's last step leaves idle.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Check>) -> Vec<CheckResult> {
     let (build, low_priority): (Vec<_>, Vec<_>) =
         low_priority.into_iter().partition(|check| check.name == checks::BUILD);
@@ -133,14 +134,14 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Chec
     };
     std::thread::scope(|scope| {
         let built = scope.spawn(|| {
-            let mut results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
+            let results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
             build_failed.get_or_init(|| results.iter().any(CheckResult::is_failure));
-            results.extend(low_priority.into_iter().map(run_one));
             results
         });
         let first_clients = scope.spawn(|| run_clients().collect());
         let mut results: Vec<CheckResult> = shared.into_iter().map(run_one).collect();
-        let lanes = [built, first_clients, scope.spawn(|| run_clients().collect())];
+        let computed = scope.spawn(|| low_priority.into_iter().map(run_one).collect());
+        let lanes = [built, computed, first_clients, scope.spawn(|| run_clients().collect())];
         results.extend(lanes.into_iter().flat_map(join));
         results
     })

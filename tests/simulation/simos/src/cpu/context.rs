@@ -112,7 +112,7 @@ impl Statics {
         let (lines, rest) = self.0.as_chunks_mut::<LINE_BYTES>();
         // Most cache lines are the same in every process, and reading them is cheaper than writing them.
         for (live, line) in live_lines.iter_mut().zip(lines) {
-            if line.iter().zip(&*live).fold(0, |difference, (a, b)| difference | (a ^ b)) != 0 {
+            if live != line {
                 std::mem::swap(live, line);
             }
         }
