@@ -17,7 +17,7 @@ use state::cluster::{
     ApiError, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, MetadataVersion, PartitionId,
     PartitionState, Reassignment,
 };
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::topic_admin::layout;
 use super::{Cluster, replica_layout};
@@ -84,7 +84,11 @@ async fn apply_topic_idempotently(cluster: &Arc<Cluster>, topic: &DeclaredTopic)
 
 /// Creates or updates one topic to match its declaration. Returns whether anything changed.
 async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
-    match config_files::plan(topic, existing_topic(cluster, topic).as_ref()) {
+    let existing = existing_topic(cluster, topic);
+    for kept in existing.iter().flat_map(|existing| config_files::kept_settings(topic, existing)) {
+        warn!(topic = topic.name, "{}: {kept}", topic.location);
+    }
+    match config_files::plan(topic, existing.as_ref()) {
         Plan::Unchanged => Ok(false),
         Plan::Reject(reason) => Err(reason),
         Plan::Create => {

@@ -28,7 +28,9 @@ pub use size::{PlainUnits, parse_size_bytes};
 pub use sources::{Source, SourceError, read_file, read_limited, read_path, read_stream};
 pub use text_encoding::{decode, is_blank, lines, trim_trailing_blank_lines};
 pub use topic_config_values::canonical;
-pub use topic_plan::{Change, ExistingTopic, PARTITIONS, Plan, REPLICAS, plan, reported_factor};
+pub use topic_plan::{
+    Change, ExistingTopic, KeptSetting, PARTITIONS, Plan, REPLICAS, kept_settings, plan, reported_factor,
+};
 pub use topics::{DeclaredTopic, ParsedTopic, SourceLocation, read};
 pub use unknown_keys::closest_match;
 pub use users::{DeclaredAcl, DeclaredAuthentication, DeclaredUser, ParsedUser, SecretText, read_users};

@@ -1,4 +1,6 @@
 //! Computes the changes that make a topic match its declaration. Uses no I/O and no clock.
+//!
+//! Topic files, the chart and the reconciler all plan here, so that a declaration which omits a setting deletes no record.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,6 +51,39 @@ pub struct Change {
 pub const PARTITIONS: &str = "partitions";
 /// The value of `Change::name` for a change of the replication factor.
 pub const REPLICAS: &str = "replicas";
+
+/// These decide which records are kept, and how safely. A command, a mirror or a restore may have set them without the
+/// declaration's author knowing, so only an explicit value changes them.
+const KEPT_IF_OMITTED: [&str; 18] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "flush.messages",
+    "flush.ms",
+    "local.retention.bytes",
+    "local.retention.ms",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "min.insync.replicas",
+    "ottla.backup.exclude",
+    "ottla.deletion.protection",
+    "ottla.durability",
+    "ottla.retention.hold.until",
+    "remote.log.copy.disable",
+    "remote.storage.enable",
+    "retention.bytes",
+    "retention.ms",
+    "unclean.leader.election.enable",
+];
+
+/// A setting that the topic keeps although its declaration omits it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct KeptSetting {
+    #[serde(skip)]
+    topic: String,
+    #[serde(rename = "what")]
+    pub name: String,
+    pub value: String,
+}
 
 impl Change {
     /// Whether this changes a topic config, as opposed to the partition count or the replication factor.
@@ -115,12 +150,42 @@ fn setting_changes(declared: &DeclaredTopic, existing: &ExistingTopic) -> Vec<Ch
             changes.push(Change { name: name.clone(), from: from.cloned().flatten(), to: Some(value.clone()) });
         }
     }
-    for (name, value) in &existing.config {
-        if !declared.config.contains_key(name) {
+    for (name, value) in omitted_settings(declared, existing) {
+        // A reassignment sets its throttle, and removes it when it ends.
+        if !KEPT_IF_OMITTED.contains(&name.as_str()) && !name.ends_with(".throttled.replicas") {
             changes.push(Change { name: name.clone(), from: value.clone(), to: None });
         }
     }
     changes
+}
+
+/// Lists the omitted settings that [`plan`] does not reset, for the caller to report.
+pub fn kept_settings(declared: &DeclaredTopic, existing: &ExistingTopic) -> Vec<KeptSetting> {
+    let kept = omitted_settings(declared, existing).filter(|(name, _)| KEPT_IF_OMITTED.contains(&name.as_str()));
+    let setting = |(name, value): (&String, &Option<String>)| KeptSetting {
+        topic: declared.name.clone(),
+        name: name.clone(),
+        value: value.clone().unwrap_or_default(),
+    };
+    kept.map(setting).collect()
+}
+
+fn omitted_settings<'a>(
+    declared: &DeclaredTopic,
+    existing: &'a ExistingTopic,
+) -> impl Iterator<Item = (&'a String, &'a Option<String>)> {
+    existing.config.iter().filter(|(name, _)| !declared.config.contains_key(*name))
+}
+
+impl fmt::Display for KeptSetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let KeptSetting { topic, name, value } = self;
+        write!(
+            f,
+            "kept {name}={value}, because omitting it could lose records; declare it, or run `ottla config unset --topic \
+             {topic} {name}`"
+        )
+    }
 }
 
 impl fmt::Display for Change {
@@ -165,6 +230,22 @@ mod tests {
         let Plan::Change(changes) = plan(&wanted, Some(&current)) else { panic!("expected Plan::Change") };
         let formatted: Vec<String> = changes.iter().map(ToString::to_string).collect();
         assert_eq!(formatted, ["partitions 3 -> 5", "add set to 2", "change 1 -> 2", "remove 1 -> default"]);
+    }
+
+    #[test]
+    fn omitted_settings_that_keep_records_stay_and_are_reported() {
+        let current = existing(&[
+            ("cleanup.policy", "compact"),
+            ("compression.type", "zstd"),
+            ("leader.replication.throttled.replicas", "*"),
+            ("retention.ms", "-1"),
+        ]);
+        let wanted = declared(None, None, &[("cleanup.policy", "delete")]);
+        let Plan::Change(changes) = plan(&wanted, Some(&current)) else { panic!("expected Plan::Change") };
+        let formatted: Vec<String> = changes.iter().map(ToString::to_string).collect();
+        assert_eq!(formatted, ["cleanup.policy compact -> delete", "compression.type zstd -> default"]);
+        let [kept] = &kept_settings(&wanted, &current)[..] else { panic!("expected one kept setting") };
+        assert_eq!((kept.name.as_str(), kept.value.as_str()), ("retention.ms", "-1"));
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Reconciles KafkaTopic resources.
 //!
 //! Records are lost only where a resource says so. A topic is deleted only with `--delete-topics`, and only by the resource that
-//! manages it. A setting that decides which records are kept is reset only if that resource used to declare it.
+//! manages it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
-use config_files::{DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
-use ordered::{CollectOrdered, OrderBy};
+use config_files::{DeclaredTopic, ParsedTopic, Plan};
+use ordered::OrderBy;
 use protocol::{ErrorCode, Uuid};
 use serde_json::{Value, json};
 use toolkit::admin::topics;
@@ -19,17 +19,6 @@ use crate::topic::apply::requests;
 const FINALIZER: &str = "ottla/delete-topic";
 /// A resource from Strimzi has this finalizer, which nobody else removes once Strimzi is gone.
 const STRIMZI_FINALIZER: &str = "strimzi.io/topic-operator";
-/// The annotation that lists which of [`RETENTION_SETTINGS`] the resource has applied.
-const APPLIED_ANNOTATION: &str = "ottla/retention-settings";
-const RETENTION_SETTINGS: [&str; 7] = [
-    "cleanup.policy",
-    "delete.retention.ms",
-    "min.compaction.lag.ms",
-    "ottla.deletion.protection",
-    "remote.storage.enable",
-    "retention.bytes",
-    "retention.ms",
-];
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__share_group_state", "__transaction_state"];
 
 pub(super) async fn reconcile(pass: &mut Pass<'_>, mut resources: Vec<Resource>) {
@@ -94,14 +83,7 @@ async fn check(
         return Err(Reason::ResourceConflict.because(format!("Managed by {}/{manager}", pass.namespace)));
     }
     let name = declared.name.clone();
-    let retention: Vec<&str> =
-        RETENTION_SETTINGS.into_iter().filter(|key| declared.config.contains_key(*key)).collect();
-    let applied = resource.metadata.annotations.get(APPLIED_ANNOTATION).cloned().unwrap_or_default();
-    let (id, warnings) = apply(pass, resource, declared, &applied).await?;
-    if retention.join(",") != applied {
-        let value = (!retention.is_empty()).then(|| retention.join(","));
-        pass.collection.patch_metadata(pass.api, resource, json!({ "annotations": { APPLIED_ANNOTATION: value } }))?;
-    }
+    let (id, warnings) = apply(pass, resource, declared).await?;
     Ok((Verdict::Ready { warnings }, json!({ "topicName": name, "topicId": id.to_string() })))
 }
 
@@ -129,16 +111,21 @@ async fn apply(
     pass: &Pass<'_>,
     resource: &Resource,
     mut declared: DeclaredTopic,
-    applied: &str,
 ) -> Result<(Uuid, Vec<String>), Problem> {
     let cluster = pass.cluster()?;
-    let Some((id, mut existing)) = requests::existing(cluster, &declared).await? else {
+    let Some((id, existing)) = requests::existing(cluster, &declared).await? else {
         let id = requests::create(cluster, &declared, false).await?;
         pass.collection.log(&resource.metadata.name, &format!("created topic {}", declared.name));
         return Ok((id, Vec::new()));
     };
-    let is_adopted = resource.status()["topicId"] == id.to_string();
-    let warnings = keep_data(&mut declared, &mut existing, if is_adopted { applied } else { "" });
+    let mut warnings: Vec<String> =
+        config_files::kept_settings(&declared, &existing).iter().map(ToString::to_string).collect();
+    if declared.replicas.take_if(|replicas| *replicas < existing.replicas).is_some() {
+        warnings.push(format!(
+            "kept the topic's {} replicas: raise spec.replicas, or lower the factor with `ottla topic alter`",
+            existing.replicas
+        ));
+    }
     match config_files::plan(&declared, Some(&existing)) {
         Plan::Create | Plan::Unchanged => {}
         Plan::Reject(reason) => return Err(Reason::NotSupported.because(reason.replace("the file", "the resource"))),
@@ -150,31 +137,6 @@ async fn apply(
         }
     }
     Ok((id, warnings))
-}
-
-/// Hides the differences whose removal could lose records although nobody asked for that, and returns a warning for each.
-/// `applied` lists the retention settings that this resource has declared before.
-fn keep_data(declared: &mut DeclaredTopic, existing: &mut ExistingTopic, applied: &str) -> Vec<String> {
-    let applied: BTreeSet<&str> = applied.split(',').collect_set();
-    let mut warnings = Vec::new();
-    existing.config.retain(|key, value| {
-        let is_foreign = !declared.config.contains_key(key) && !applied.contains(key.as_str());
-        let is_kept = is_foreign && RETENTION_SETTINGS.contains(&key.as_str());
-        if is_kept {
-            let value = value.as_deref().unwrap_or_default();
-            warnings
-                .push(format!("kept {key}={value}, which decides what is deleted: add it to spec.config, or unset it"));
-        }
-        // A reassignment sets its throttle, and removes it when it ends.
-        !(is_kept || is_foreign && key.ends_with(".throttled.replicas"))
-    });
-    if declared.replicas.take_if(|replicas| *replicas < existing.replicas).is_some() {
-        warnings.push(format!(
-            "kept the topic's {} replicas: raise spec.replicas, or lower the factor with `ottla topic alter`",
-            existing.replicas
-        ));
-    }
-    warnings
 }
 
 /// Lets the deletion of a resource complete, after deleting its topic if that was asked for.

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::Cluster;
-use config_files::{Change, DeclaredTopic, ParsedTopic, Plan};
+use config_files::{Change, DeclaredTopic, KeptSetting, ParsedTopic, Plan};
 use serde::Serialize;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{Format, OutputArgs, print_as, print_text};
@@ -37,6 +37,7 @@ struct ApplyResult {
     result: ApplyStatus,
     /// The differences from the existing topic. For a new topic, all its declared settings.
     changes: Vec<Change>,
+    kept: Vec<KeptSetting>,
     error: Option<String>,
 }
 
@@ -56,6 +57,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
         let entry = apply(cluster, &topic, args.dry_run).await;
         if is_text {
             print_result(&entry, args.dry_run)?;
+            entry.kept.iter().try_for_each(|kept| print_text(&format!("{}: {kept}\n", entry.topic)))?;
         }
         applied.push(entry);
     }
@@ -85,8 +87,8 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
             ParsedTopic::Skipped { description, location } => eprintln!("ottla: skipped {description} ({location})"),
             ParsedTopic::Invalid { description, location, reason } => {
                 let (result, source) = (ApplyStatus::Failed, location.to_string());
-                let entry =
-                    ApplyResult { topic: description, source, result, changes: Vec::new(), error: Some(reason) };
+                let (changes, kept) = (Vec::new(), Vec::new());
+                let entry = ApplyResult { topic: description, source, result, changes, kept, error: Some(reason) };
                 if args.output.output == Format::Table {
                     print_failure(&entry);
                 }
@@ -98,7 +100,12 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
 }
 
 async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> ApplyResult {
-    let (result, changes, error) = match requests::existing(cluster, topic).await {
+    let existing = requests::existing(cluster, topic).await;
+    let kept = match &existing {
+        Ok(Some((_, existing))) => config_files::kept_settings(topic, existing),
+        _ => Vec::new(),
+    };
+    let (result, changes, error) = match existing {
         Err(error) => (ApplyStatus::Failed, Vec::new(), Some(Failure::from(error))),
         Ok(existing) => match config_files::plan(topic, existing.as_ref().map(|(_, existing)| existing)) {
             Plan::Unchanged => (ApplyStatus::Unchanged, Vec::new(), None),
@@ -116,7 +123,7 @@ async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> Apply
     let result = if error.is_some() { ApplyStatus::Failed } else { result };
     let changes = if error.is_some() { Vec::new() } else { changes };
     let error = error.map(|failure| failure.with_remedy());
-    ApplyResult { topic: topic.name.clone(), source: topic.location.to_string(), result, changes, error }
+    ApplyResult { topic: topic.name.clone(), source: topic.location.to_string(), result, changes, kept, error }
 }
 
 /// Lists a new topic's declared settings as changes.
