@@ -43,6 +43,20 @@ impl OffsetChange {
     }
 }
 
+/// Checks that an offset which a person has typed is not a date or an epoch time. Such a number lies beyond the log's end, so
+/// a reset that was meant to replay records would skip them all.
+///
+/// # Errors
+/// The cause, without a remedy.
+pub fn check_typed_offset(key: &TopicPartition, offset: i64, log_end: i64) -> Result<(), String> {
+    // The smallest number that reads as a date, in the form 20260131.
+    const DATE_MIN: i64 = 10_000_000;
+    if offset <= log_end || offset < DATE_MIN {
+        return Ok(());
+    }
+    Err(format!("offset {offset} looks like a time, because {key} ends at offset {log_end}"))
+}
+
 /// The offsets that `changes` set.
 pub fn plan(changes: &[OffsetChange]) -> Plan {
     changes.iter().map(|change| (TopicPartition::new(change.topic.as_str(), change.partition), change.to)).collect_map()

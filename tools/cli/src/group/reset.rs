@@ -82,9 +82,14 @@ async fn plan(
     to: ResetTarget,
     partitions: &[TopicPartition],
     committed: &BTreeMap<TopicPartition, i64>,
-) -> Result<(Vec<OffsetChange>, Vec<String>), ClientError> {
+) -> Result<(Vec<OffsetChange>, Vec<String>), Failure> {
     let log_start = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
     let end = list_offsets(cluster, partitions, StartOffset::Latest).await?;
+    if let ResetTarget::Absolute(StartOffset::At(offset)) = to {
+        let checked = end.iter().try_for_each(|(key, end)| offset_reset::check_typed_offset(key, offset, *end));
+        let remedy = "write a time as --to 2026-01-31T12:00, or skip all records with --to latest";
+        checked.map_err(|cause| Failure::Input(format!("{cause}; {remedy}")))?;
+    }
     let wanted = match to {
         ResetTarget::Absolute(start) => list_offsets(cluster, partitions, start).await?,
         ResetTarget::Shift(count) => committed

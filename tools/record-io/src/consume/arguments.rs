@@ -18,6 +18,9 @@ pub struct ConsumeArgs {
     /// Print only the records that match an expression, such as '$.customer.id == 17 && key contains "eu"'
     #[arg(long, value_name = "EXPRESSION", value_parser = Filter::parse)]
     pub filter: Option<Filter>,
+    /// With --group and --filter, also commit the records that do not match; the group then never reads them
+    #[arg(long, requires_all = ["group", "filter"])]
+    pub(super) commit_filtered: bool,
     /// Print the newest N matching records (at most 10000), newest first, and exit
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000),
         conflicts_with_all = ["from_beginning", "group", "offset", "since_ms", "max_messages", "timeout_ms"])]

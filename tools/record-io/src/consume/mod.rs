@@ -44,6 +44,11 @@ pub type WriteRecord<'a> = &'a mut dyn FnMut(&mut dyn Write, &FetchedRecord) -> 
 /// Runs `ottla consume`.
 pub fn run<'a>(cluster: &'a Cluster, args: &'a ConsumeArgs, mut decoder: Decoder) -> LocalBoxFuture<'a, Outcome> {
     Box::pin(async move {
+        if args.filter.is_some() && args.read.group.is_some() && !args.commit_filtered {
+            let message = "with --filter, the group would skip the records that are not printed; omit --group, or add \
+                           --commit-filtered";
+            return Err(Failure::Usage(message.into()));
+        }
         let is_csv = args.print.format() == RecordFormat::Csv;
         if is_csv {
             if args.read.topics.len() > 1 {

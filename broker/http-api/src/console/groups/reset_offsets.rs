@@ -134,6 +134,10 @@ async fn plan(
                 ResetTarget::By(count) => from.map(|from| from.saturating_add(count)),
             };
             let key = TopicPartition::new(Arc::clone(&topic.name), partition);
+            if let ResetTarget::Offset(offset) = reset.to {
+                let invalid = |cause| ApiError::invalid(format!("{cause}; reset to a time, or to the latest offset"));
+                offset_reset::check_typed_offset(&key, offset, end).map_err(invalid)?;
+            }
             changes.extend(to.map(|to| OffsetChange::new(&key, from, to, first, end)));
         }
     }
