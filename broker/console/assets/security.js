@@ -203,12 +203,20 @@ async function showUsers(content, signal) {
     const rows = users.slice(0, MAX_ROWS).map((/** @type {any} */ user) => [
       user.name,
       user.in_settings ? "Broker configuration" : user.mechanisms.join(", "),
-      user.in_settings ? null : deleteButton(`user ${user.name}`, async () => { await mutate("DELETE", `users/${encode(user.name)}`); await load(); }),
+      user.in_settings ? null : deleteButton(`user ${user.name}`, () => remove(user.name)),
     ]);
     list.replaceChildren(
       users.length ? table(["Username", "Credentials", "Actions"], rows) : el("p", { class: "empty" }, "No users are defined."),
       overflowNote(users.length, "ottla user list"),
     );
+  }
+
+  async function remove(/** @type {string} */ user) {
+    const { removed_acls: removed, kept_acls: kept } = await mutate("DELETE", `users/${encode(user)}`);
+    await load();
+    const text = kept ? `The user was deleted, but not its ACLs (${count(kept)}), which will apply to the next user of that name.`
+      : `The user was deleted, with its ACLs (${count(removed)}).`;
+    if (kept || removed) list.prepend(el("p", { class: `notice ${kept ? "warn" : "good"}`, role: "status" }, text));
   }
 
   async function save() {

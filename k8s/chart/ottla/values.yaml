@@ -116,7 +116,8 @@ listeners:
 # Health checks, metrics and the console. Run `kubectl port-forward pod/<name>-0 8080` and open http://localhost:8080.
 http:
   containerPort: 8080
-# The Schema Registry, at <name>-schema-registry:8081. It requires authentication if the broker does.
+# The Schema Registry, at <name>-schema-registry:8081. It requires authentication if the broker does, and then HTTPS if a
+# listener has TLS.
 registry:
   containerPort: 8081
 
@@ -348,6 +349,8 @@ reconciler:
   cluster: ""
   # The namespace of the resources and of the users' Secrets. Defaults to the release's.
   watchedNamespace: ""
+  # With watchedNamespace, create a ClusterRole that shows only whether it exists. Its deletion then revokes its users.
+  createRole: true
   # If true, deleting a KafkaTopic, its namespace or its CRD deletes the topic and its records.
   deleteTopics: false
   # Install the CRDs if they are absent; they are never removed. This needs rights on the whole cluster.

@@ -86,9 +86,9 @@ def topics(release, declared):
     declared.expect("topic", "paused")
     declared.delete("topic", "duplicate")
     declared.patch("topic", "events", spec={"partitions": 3, "config": {"retention.ms": None}})
-    declared.expect("topic", "events")
+    declared.expect("topic", "events", "kept retention.ms=")
     assert "PartitionCount: 3" in release.ottla("kafka-topics", "--describe", "--topic", "Events_1")
-    assert "retention.ms" not in settings(release, "Events_1")
+    assert "retention.ms" in settings(release, "Events_1"), "removing the line must not shorten the retention"
 
 
 def retention(release, declared):

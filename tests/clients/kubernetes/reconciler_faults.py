@@ -27,6 +27,8 @@ class Faults:
         # Pages of lists after the first fail while this is set.
         self.breaks_lists, self.broken_lists = False, 0
         self.has_wrong_clock = False
+        # Requests below this path are forbidden, as they are once a namespace has lost its Role.
+        self.forbidden_path = None
         self.state.mkdir()
         for name, text in (("token", TOKEN), ("namespace", self.namespace), ("ca.crt", (self.state.parent / "tls.crt").read_text())):
             (self.state / name).write_text(text)
@@ -44,10 +46,10 @@ class Faults:
         wait_for("the broker", lambda: self.ottla("topic", "create", "data").returncode == 0)
         return broker
 
-    def start_reconciler(self):
+    def start_reconciler(self, *arguments):
         self.process = subprocess.Popen(
             [self.binary, "kubernetes", "reconcile", "faults", "--issue-certificates", "--delete-topics", "--service-account", self.state,
-             "-b", f"127.0.0.1:{KAFKA_RELAY}"],
+             "-b", f"127.0.0.1:{KAFKA_RELAY}", *arguments],
             env={"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(API_RELAY)}, stdout=self.log, stderr=self.log)
 
     def ottla(self, *args, port=KAFKA_ADMIN):
@@ -73,7 +75,10 @@ class Faults:
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
                 response = faults.api.send(self.command, self.path, body or None, self.headers.get("Content-Type", "application/json"))
                 status, content = response.status, response.read()
-                if "dryRun" in self.path:
+                if faults.forbidden_path and faults.forbidden_path in self.path:
+                    faults.broken_lists += 1
+                    status, content = 403, b"{}"
+                elif "dryRun" in self.path:
                     content = content.replace(b'"creationTimestamp":"2', b'"creationTimestamp":"1') if faults.has_wrong_clock else content
                 elif self.command != "GET":
                     faults.after_write()
@@ -139,6 +144,7 @@ def check(release):
     kills(release, faults, declared)
     wrong_clock(faults, declared)
     failed_lists(faults, declared)
+    deleted_namespace(faults)
     broker.kill()
 
 
@@ -204,3 +210,19 @@ def failed_lists(faults, declared):
     faults.process.terminate()
     assert faults.process.wait(10) == 0
     declared.patch("topic", "data", metadata={"finalizers": None})
+
+
+def deleted_namespace(faults):
+    """Users lose their access with their namespace, but not when the reconciler only loses its rights there."""
+    faults.api.request("POST", "/api/v1/namespaces", {"metadata": {"name": "tenant"}})
+    declared = Resources(faults.api, "tenant", "faults")
+    declared.create("user", "tenant", {"authentication": SCRAM, "authorization": allow("data", "Write")})
+    faults.start_reconciler("--namespace=tenant", "--interval-seconds=1")
+    declared.expect("user", "tenant")
+    password = declared.secret("tenant")["password"].decode()
+    faults.forbidden_path, faults.broken_lists = "/namespaces/tenant/", 0
+    wait_for("forbidden lists", lambda: faults.broken_lists >= 4)
+    assert faults.can_produce("tenant", password)
+    faults.api.request("DELETE", "/api/v1/namespaces/tenant")
+    wait_for("the revocation", lambda: not faults.can_produce("tenant", password))
+    faults.process.kill()

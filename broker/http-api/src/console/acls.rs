@@ -156,15 +156,32 @@ pub(super) async fn remove(session: &ConsoleSession, body: &[u8]) -> Result<Valu
         operation: acl.operation,
         permission_type: acl.permission_type,
     };
+    match remove_matching(session, filter).await? {
+        0 => Err(ApiError::new(404, "RESOURCE_NOT_FOUND", "the ACL does not exist")),
+        count => Ok(json!({ "removed": count })),
+    }
+}
+
+/// Removes the ACLs of a principal, and returns their number.
+pub(super) async fn remove_all_of(session: &ConsoleSession, principal: String) -> Result<usize, ApiError> {
+    let filter = DeleteAclsFilter {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: Some(principal),
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+    };
+    remove_matching(session, filter).await
+}
+
+async fn remove_matching(session: &ConsoleSession, filter: DeleteAclsFilter) -> Result<usize, ApiError> {
     let response = session.send(&DeleteAclsRequest { filters: vec![filter] }).await?;
     let Some(result) = response.filter_results.into_iter().next() else {
         return Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None));
     };
-    check_code(result.error_code, result.error_message)?;
-    match result.matching_acls.len() {
-        0 => Err(ApiError::new(404, "RESOURCE_NOT_FOUND", "the ACL does not exist")),
-        count => Ok(json!({ "removed": count })),
-    }
+    check_code(result.error_code, result.error_message).map(|()| result.matching_acls.len())
 }
 
 /// `GET /api/acls/check`: reports whether a user may perform an operation, and why.

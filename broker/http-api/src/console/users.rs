@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use access::authn::run_limited;
 use bytes::Bytes;
+use config::BrokerConfig;
 use protocol::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{ScramCredentialDeletion, ScramCredentialUpsertion};
 use protocol::messages::describe_user_scram_credentials::UserName;
@@ -16,7 +17,7 @@ use state::acl::{Operation, Resource};
 
 use super::json_list::Listing;
 use super::kafka_client::ConsoleSession;
-use super::{ApiError, check_code};
+use super::{ApiError, acls, check_code};
 
 /// The SCRAM mechanisms with their wire protocol ids.
 const MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::ScramSha256), (2, Mechanism::ScramSha512)];
@@ -36,12 +37,10 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
     for name in configured {
         scram_users.entry(name.clone()).or_default();
     }
-    let is_configured =
-        |name: &str| config.users.contains_key(name) || listeners().any(|sasl| sasl.plain_users.contains_key(name));
     let to_row = |(name, mechanism_ids): (&String, &Vec<i8>)| {
         let known = MECHANISMS.iter().filter(|(mechanism_id, _)| mechanism_ids.contains(mechanism_id));
         let mechanisms: Vec<&str> = known.map(|(_, mechanism)| mechanism.name()).collect();
-        json!({ "name": name, "mechanisms": mechanisms, "in_settings": is_configured(name) })
+        json!({ "name": name, "mechanisms": mechanisms, "in_settings": is_configured(&config, name) })
     };
     Ok(Listing::new(
         &json!({ "clients_log_in": listeners().next().is_some() }),
@@ -99,13 +98,29 @@ pub(super) async fn set(session: &ConsoleSession, name: &str, body: &[u8]) -> Re
     Ok(json!({ "name": name, "mechanisms": MECHANISMS.map(|(_, mechanism)| mechanism.name()) }))
 }
 
-/// `DELETE /api/users/NAME`: deletes a user's credentials, which closes the user's connections.
+/// `DELETE /api/users/NAME`: deletes a user's credentials, which closes the user's connections, and its ACLs, which the next
+/// user of that name would inherit.
 pub(super) async fn delete(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
     let mechanisms = scram_users(session, Some(name)).await?.remove(name).unwrap_or_default();
     let deletion = |mechanism| ScramCredentialDeletion { name: name.to_owned(), mechanism };
     let deletions = mechanisms.into_iter().map(deletion).collect();
     alter(session, &AlterUserScramCredentialsRequest { deletions, ..Default::default() }).await?;
-    Ok(json!({ "name": name }))
+    let (config, principal) = (session.broker().config(), format!("User:{name}"));
+    // Without its last ACL, a resource would be open to everyone if the authorizer allows that.
+    let is_safe = config.authorizer.as_ref().is_some_and(|authorizer| !authorizer.allow_everyone_if_no_acl_found);
+    if is_safe && !is_configured(&config, name) {
+        return Ok(
+            json!({ "name": name, "removed_acls": acls::remove_all_of(session, principal).await?, "kept_acls": 0 }),
+        );
+    }
+    let kept = session.image().acls().filter(|acl| acl.principal == principal).count();
+    Ok(json!({ "name": name, "removed_acls": 0, "kept_acls": kept }))
+}
+
+/// Whether the broker's settings define the user.
+fn is_configured(config: &BrokerConfig, name: &str) -> bool {
+    let mut listeners = config.listeners.iter().filter_map(|listener| listener.security.sasl.as_ref());
+    config.users.contains_key(name) || listeners.any(|sasl| sasl.plain_users.contains_key(name))
 }
 
 async fn alter(session: &ConsoleSession, request: &AlterUserScramCredentialsRequest) -> Result<(), ApiError> {

@@ -185,6 +185,7 @@ reconciler:
   enabled: flag
   cluster: string
   watchedNamespace: string
+  createRole: flag
   deleteTopics: flag
   installCrds: flag
   allowedSuperUsers: list

@@ -21,17 +21,41 @@ rules:
   - { apiGroups: [kafka.strimzi.io], resources: [kafkausers], verbs: [get, list, watch] }
   - { apiGroups: [kafka.strimzi.io], resources: [kafkatopics/status, kafkausers/status], verbs: [patch] }
   - { apiGroups: [""], resources: [secrets], verbs: [get, create, patch, delete] }
-  - { apiGroups: [""], resources: [configmaps], verbs: [create] }
-  - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $cluster }}-reconciled-users], verbs: [get, patch] }
   {{- else }}
   - { apiGroups: [""], resources: [secrets], verbs: [create] }
   - { apiGroups: [""], resources: [secrets], resourceNames: [{{ $cluster }}-clients-ca, {{ $cluster }}-clients-ca-cert], verbs: [get] }
+  {{- end }}
+  {{- if eq $target $namespace }}
+  - { apiGroups: [""], resources: [configmaps], verbs: [create] }
+  - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $cluster }}-reconciled-users{{ if ne $watched $namespace }}-{{ $watched }}{{ end }}], verbs: [get, patch] }
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 {{ include "ottla.metadata" (dict "root" $ "name" $roleName "component" "reconciler" "namespace" $target) }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $roleName }} }
+subjects:
+  - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ $namespace }} }
+{{- end }}
+{{- if and (ne $watched $namespace) $reconciler.createRole }}
+{{- $roleName := printf "ottla-reconciler.%s.%s" $namespace (include "ottla.fullname" .) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ quote $roleName }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+rules:
+  - { apiGroups: [""], resources: [namespaces], resourceNames: [{{ quote $watched }}], verbs: [get] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ quote $roleName }}
+  labels:
+    {{- include "ottla.labels" . | nindent 4 }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ quote $roleName }} }
 subjects:
   - { kind: ServiceAccount, name: {{ $name }}, namespace: {{ $namespace }} }
 {{- end }}

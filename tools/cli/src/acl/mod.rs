@@ -326,6 +326,12 @@ pub(crate) async fn super_users(cluster: &Cluster) -> Result<Option<Vec<String>>
     Ok(settings.is_known.then_some(settings.super_users))
 }
 
+/// Whether a resource without ACLs is open to everyone, or that is unknown.
+pub(crate) async fn may_allow_everyone(cluster: &Cluster) -> Result<bool, Failure> {
+    let settings = fetch_authorizer_settings(cluster).await?;
+    Ok(settings.allows_everyone_if_no_acl || !settings.is_known)
+}
+
 async fn fetch_authorizer_settings(cluster: &Cluster) -> Result<AuthorizerSettings, Failure> {
     let Some((broker_id, _)) = nodes::connect_to_reachable_broker(cluster, "").await else {
         return Ok(AuthorizerSettings::default());

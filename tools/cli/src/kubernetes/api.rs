@@ -35,6 +35,12 @@ impl Api {
         Ok(read_text(self.account_directory.join("namespace"))?.trim().to_owned())
     }
 
+    /// Whether the namespace is known to be gone, or on its way.
+    pub(super) fn is_namespace_deleted(&self, name: &str) -> bool {
+        let found = self.find(&format!("/api/v1/namespaces/{}", http_client::percent_encoded(name)));
+        found.is_ok_and(|namespace| namespace.is_none_or(|namespace| namespace["status"]["phase"] == "Terminating"))
+    }
+
     /// Returns the body, or `None` if nothing is at this path.
     pub(super) fn get(&self, path: &str) -> Result<Option<Vec<u8>>, Failure> {
         self.send("GET", path, None)

@@ -151,9 +151,15 @@ impl Reconciler<'_> {
     async fn run_pass(&mut self, schedule: &mut Schedule) -> Result<(), Problem> {
         let Reconciler { api, args, namespace, target, passwords } = self;
         schedule.listed = None;
-        let (collection, resources) = Collection::list(api, schedule.kind, namespace, &args.cluster_name)?;
+        let deleted = Collection::deleted(schedule.kind);
+        let (collection, resources) = match Collection::list(api, schedule.kind, namespace, &args.cluster_name) {
+            Ok((collection, resources)) => (&*schedule.listed.insert(collection), resources),
+            // The right to list the resources goes with their namespace. Its users must lose their access all the same.
+            Err(_) if api.is_namespace_deleted(namespace) => (&deleted, Vec::new()),
+            Err(failure) => return Err(failure.into()),
+        };
         let cluster = async { Ok(target()?.connect(CLIENT_ID).await?) }.await;
-        let (collection, checked) = (&*schedule.listed.insert(collection), &mut schedule.checked);
+        let checked = &mut schedule.checked;
         let mut pass = Pass { api, args, namespace, collection, cluster, checked, deadline: None, is_cut_short: false };
         let outcome = match schedule.kind {
             Kind::KafkaTopic => {

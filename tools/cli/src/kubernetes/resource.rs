@@ -165,6 +165,12 @@ impl Collection {
         Err(Failure::Input(format!("the CRD {plural}.{GROUP} is not installed; apply the chart's files/crds.yaml")))
     }
 
+    /// The collection of a namespace that was deleted. It has no path, and no resource exists in it.
+    pub(super) fn deleted(kind: Kind) -> Collection {
+        let empty = String::new;
+        Collection { kind, api_version: empty(), path: empty(), selector: empty(), resource_version: empty() }
+    }
+
     fn read_pages(&mut self, api: &Api) -> Result<Option<Vec<Resource>>, Failure> {
         let (mut resources, mut token, mut limit) = (Vec::new(), String::new(), PAGE_MAX_ITEMS);
         loop {
@@ -203,6 +209,9 @@ impl Collection {
 
     /// Whether there is a resource of this name that is not being deleted, whatever its labels are.
     pub(super) fn exists(&self, api: &Api, name: &str) -> Result<bool, Failure> {
+        if self.path.is_empty() {
+            return Ok(false);
+        }
         let path = format!("{}/{}", self.path, percent_encoded(name));
         let item = api.get(&path)?.map(|body| api::parse::<Item<IgnoredAny>>(&path, &body)).transpose()?;
         Ok(item.is_some_and(|item| item.metadata.deletion_timestamp.is_none()))

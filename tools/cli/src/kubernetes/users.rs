@@ -11,17 +11,17 @@ use std::time::{Duration, Instant};
 use client::Cluster;
 use config_files::{DeclaredAuthentication, DeclaredUser};
 use ordered::CollectOrdered;
-use protocol::ErrorCode;
 use security::{CertificateAuthority, Mechanism, Secret};
 use serde_json::{Value, json};
-use toolkit::admin::scram::{self, ITERATIONS};
+use toolkit::admin::scram::ITERATIONS;
 use toolkit::error::Failure;
 
 use super::clients_ca;
 use super::reconciler::Pass;
 use super::resource::{Problem, Reason, Resource, Verdict, log};
 use super::user_secret::UserSecret;
-use crate::user::{access, credentials};
+use crate::user::access::{self, is_authorizer_disabled};
+use crate::user::credentials;
 
 /// The brokers store only a hash, so a password that was changed by hand, or by a restore, is corrected only by storing it
 /// again. Each time is a write to the metadata log.
@@ -182,10 +182,7 @@ impl Users<'_> {
 
     async fn remove_credential(&mut self, cluster: &Cluster, name: &str) -> Result<(), Problem> {
         self.passwords.remove(name);
-        match scram::alter(&*cluster.any().await?, name, &[], &[Mechanism::ScramSha512]).await {
-            Err(Failure::Client(error)) if scram::is_not_found(&error) => Ok(()),
-            outcome => Ok(outcome?),
-        }
+        Ok(credentials::remove(cluster, name).await.map(drop)?)
     }
 }
 
@@ -196,18 +193,16 @@ fn declaration(pass: &Pass<'_>, resource: &Resource) -> Result<DeclaredUser, Pro
 }
 
 async fn has_credential(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
-    let found = credentials::describe_user(cluster, name).await?.and_then(|(_, found)| found.ok()).unwrap_or_default();
-    Ok(found.iter().any(|(mechanism, _)| *mechanism == Mechanism::ScramSha512))
-}
-
-fn is_authorizer_disabled(failure: &Failure) -> bool {
-    matches!(failure, Failure::Client(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED))
+    Ok(credentials::mechanisms(cluster, name).await?.contains(&Mechanism::ScramSha512))
 }
 
 impl Ledger {
     fn load(pass: &Pass<'_>) -> Result<Ledger, Failure> {
-        let collection = format!("/api/v1/namespaces/{}/configmaps", pass.namespace);
-        let name = format!("{}-reconciled-users", pass.args.cluster_name);
+        // In the reconciler's own namespace, the ledger outlasts the watched one.
+        let own_namespace = pass.api.own_namespace()?;
+        let collection = format!("/api/v1/namespaces/{own_namespace}/configmaps");
+        let suffix = if pass.namespace == own_namespace { String::new() } else { format!("-{}", pass.namespace) };
+        let name = format!("{}-reconciled-users{suffix}", pass.args.cluster_name);
         let path = format!("{collection}/{name}");
         let Some(found) = pass.api.find(&path)? else {
             pass.api.create(&collection, &json!({ "metadata": { "name": name } }))?;

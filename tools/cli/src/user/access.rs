@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::Cluster;
 use config_files::DeclaredAcl;
+use protocol::ErrorCode;
 use toolkit::admin::acls::{
     self, AccessControlEntry, AclBinding, CLUSTER_NAME, Operation, Pattern, Permission, Resource, ResourcePattern,
 };
@@ -46,6 +47,10 @@ pub(crate) async fn set_acls(
         acls::delete(connection, &old.into_iter().map(AclBinding::into_filter).collect::<Vec<_>>()).await?;
     }
     Ok(())
+}
+
+pub(crate) fn is_authorizer_disabled(failure: &Failure) -> bool {
+    matches!(failure, Failure::Client(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED))
 }
 
 /// Expands a declared rule into one ACL per operation.

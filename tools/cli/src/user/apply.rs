@@ -133,7 +133,7 @@ async fn apply_credentials(
             if dry_run {
                 return Ok(());
             }
-            credentials::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await
+            credentials::set(cluster, name, &password, &[Mechanism::ScramSha512], ITERATIONS).await.map(drop)
         }
         _ if credentials::exists(cluster, name).await? => Ok(()),
         DeclaredAuthentication::PasswordFromSecret { secret, password: None } => Err(Failure::Input(format!(

@@ -1,9 +1,9 @@
-//! Looks up and sets a user's SCRAM credentials, and generates passwords.
+//! Looks up, sets and removes a user's SCRAM credentials, and generates passwords.
 
 use client::Cluster;
 use security::{Mechanism, Secret};
 use toolkit::admin::scram::{self, NewCredential};
-use toolkit::error::{Failure, Outcome};
+use toolkit::error::Failure;
 
 /// The length of a generated password, which gives about 139 bits of entropy.
 const PASSWORD_LENGTH: usize = 24;
@@ -19,7 +19,7 @@ pub(super) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failur
 
 /// Describes one user's SCRAM credentials. A "not found" error is returned inside the result; any other error fails the
 /// call.
-pub(crate) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
+async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
     let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
     match found {
         Some((_, Err(error))) if !scram::is_not_found(&error) => Err(error.into()),
@@ -27,21 +27,39 @@ pub(crate) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Optio
     }
 }
 
-/// Sets the user's password for each mechanism.
+/// Returns the mechanisms for which the user has a credential.
+pub(crate) async fn mechanisms(cluster: &Cluster, name: &str) -> Result<Vec<Mechanism>, Failure> {
+    let found = describe_user(cluster, name).await?.and_then(|(_, found)| found.ok()).unwrap_or_default();
+    Ok(found.into_iter().map(|(mechanism, _)| mechanism).collect())
+}
+
+/// Sets the user's password for the `wanted` mechanisms, and for any other that it has, where the old password would stay
+/// valid. Returns them all.
 pub(crate) async fn set(
     cluster: &Cluster,
     name: &str,
     password: &Secret,
-    mechanisms: &[Mechanism],
+    wanted: &[Mechanism],
     iterations: u32,
-) -> Outcome {
-    let connection = cluster.any().await?;
-    for mechanism in mechanisms {
+) -> Result<Vec<Mechanism>, Failure> {
+    let (connection, existing) = (cluster.any().await?, mechanisms(cluster, name).await?);
+    let all = Mechanism::ALL.into_iter().filter(|mechanism| wanted.contains(mechanism) || existing.contains(mechanism));
+    let all: Vec<Mechanism> = all.collect();
+    for mechanism in &all {
         // Send one request per mechanism, because Kafka accepts only one change per user in a request.
         let password = NewCredential { mechanism: *mechanism, password: password.clone(), iterations };
         scram::alter(&connection, name, &[password], &[]).await?;
     }
-    Ok(())
+    Ok(all)
+}
+
+/// Removes all of the user's credentials. Returns whether it had any.
+pub(crate) async fn remove(cluster: &Cluster, name: &str) -> Result<bool, Failure> {
+    let (connection, existing) = (cluster.any().await?, mechanisms(cluster, name).await?);
+    for mechanism in &existing {
+        scram::alter(&connection, name, &[], &[*mechanism]).await?;
+    }
+    Ok(!existing.is_empty())
 }
 
 pub(crate) fn generate_password() -> Result<Secret, Failure> {

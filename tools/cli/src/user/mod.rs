@@ -4,6 +4,7 @@ pub(crate) mod access;
 mod apply;
 pub(crate) mod credentials;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -18,7 +19,7 @@ use toolkit::table::Table;
 use toolkit::terminal_output::{OutputArgs, Results, or_empty, print_as};
 
 use self::apply::UserApplyArgs;
-use self::credentials::{describe_user, exists, generate_password};
+use self::credentials::{exists, generate_password};
 use crate::static_users;
 
 /// The maximum size of a password read from standard input.
@@ -33,12 +34,15 @@ pub(crate) enum UserCommand {
     Create(PasswordArgs),
     /// Change a user's password; generates and prints one if none is given
     SetPassword(PasswordArgs),
-    /// Delete users' SCRAM credentials
+    /// Delete users' SCRAM credentials and their ACLs
     #[command(visible_alias = "rm")]
     Delete {
         /// User names
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
+        /// Keep the ACLs, which then apply to the next user of the same name
+        #[arg(long)]
+        keep_acls: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -56,7 +60,7 @@ pub(crate) struct PasswordArgs {
     /// The password; other users of this machine can see it in the process list, so prefer --password-file
     #[arg(long, value_name = "TEXT", conflicts_with = "password_file")]
     pub(crate) password: Option<String>,
-    /// Set the credential only for this mechanism (repeatable) [default: both]
+    /// Add a credential only for this mechanism (repeatable); existing ones always get the new password [default: both]
     #[arg(long, value_enum, value_name = "MECHANISM")]
     pub(crate) mechanism: Vec<Scram>,
     /// PBKDF2 iterations, from 4096 to 16384; more iterations slow down both password guessing and authentication
@@ -108,9 +112,9 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &UserCommand) -> Outcome 
             true => set_password(cluster, args, "changed").await,
             false => Err(unknown_user_error(cluster, &args.name, "change the password").await),
         },
-        UserCommand::Delete { names, output } => {
+        UserCommand::Delete { names, keep_acls, output } => {
             let mut results = Results::new(*output);
-            let outcome = delete(cluster, names, &mut results).await;
+            let outcome = delete(cluster, names, *keep_acls, &mut results).await;
             results.finish(outcome)
         }
         UserCommand::Apply(args) => apply::run(cluster, args).await,
@@ -171,8 +175,8 @@ async fn set_password(cluster: &Cluster, args: &PasswordArgs, action: &str) -> O
     let is_generated = given.is_none();
     let password = given.map_or_else(generate_password, Ok)?;
     let chosen = if args.mechanism.is_empty() { &Scram::ALL[..] } else { &args.mechanism };
-    let mechanisms: Vec<Mechanism> = chosen.iter().map(|scram| scram.mechanism()).collect();
-    credentials::set(cluster, &args.name, &password, &mechanisms, args.iterations).await?;
+    let wanted: Vec<Mechanism> = chosen.iter().map(|scram| scram.mechanism()).collect();
+    let mechanisms = credentials::set(cluster, &args.name, &password, &wanted, args.iterations).await?;
     let result = PasswordResult {
         name: &args.name,
         mechanisms: mechanisms.iter().map(|mechanism| mechanism.name()).collect(),
@@ -211,27 +215,44 @@ fn read_password(file: &PathBuf) -> Result<Secret, Failure> {
     Ok(Secret::new(password))
 }
 
-async fn delete(cluster: &Cluster, names: &[String], results: &mut Results) -> Outcome {
-    let connection = cluster.any().await?;
+async fn delete(cluster: &Cluster, names: &[String], keeps_acls: bool, results: &mut Results) -> Outcome {
     let mut outcome = Ok(());
     for name in names {
-        let Some((_, Ok(credentials))) = describe_user(cluster, name).await? else {
+        if !credentials::remove(cluster, name).await? {
             add_failure(&mut outcome, unknown_user_error(cluster, name, "delete the user").await);
             continue;
-        };
-        for (mechanism, _) in credentials {
-            scram::alter(&connection, name, &[], &[mechanism]).await?;
         }
-        let principal = format!("User:{name}");
-        results.add(
-            serde_json::json!({ "name": name }),
-            &format!(
-                "deleted user {name}; to remove the user's ACLs too, run `ottla acl remove {}`",
-                ShellOperand(crate::acl::short_principal(&principal))
-            ),
-        )?;
+        let mut lines = vec![format!("deleted user {name}")];
+        if !keeps_acls {
+            remove_acls(cluster, name, &mut lines).await?;
+        }
+        results.add(serde_json::json!({ "name": name }), &lines.join("\n"))?;
     }
     outcome
+}
+
+/// Keeps the next user of this name from inheriting the deleted one's rights, and describes that in `lines`.
+async fn remove_acls(cluster: &Cluster, name: &str, lines: &mut Vec<String>) -> Outcome {
+    let reason_to_keep = if static_users::names(cluster).await.iter().any(|known| known == name) {
+        Some("OTTLA_USERS has a user of this name")
+    } else if crate::acl::may_allow_everyone(cluster).await? {
+        Some("allow.everyone.if.no.acl.found may open their resources to everyone")
+    } else {
+        None
+    };
+    let mut removals = Vec::new();
+    match access::set_acls(cluster, name, &BTreeSet::new(), reason_to_keep.is_some(), &mut removals).await {
+        Err(failure) if access::is_authorizer_disabled(&failure) => {}
+        outcome => outcome?,
+    }
+    match reason_to_keep.filter(|_| !removals.is_empty()) {
+        Some(reason) => eprintln!(
+            "ottla: warning: kept the ACLs of {name}, because {reason}; to remove them, run `ottla acl remove {}`",
+            ShellOperand(crate::acl::short_principal(&format!("User:{name}")))
+        ),
+        None => lines.append(&mut removals),
+    }
+    Ok(())
 }
 
 #[cfg(test)]
