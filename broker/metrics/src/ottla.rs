@@ -49,7 +49,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family("ottla_metrics_cut", Gauge, help);
     out.sample("ottla_metrics_cut", &[("family", Text("partitions"))], u8::from(view.is_truncated()));
     out.sample("ottla_metrics_cut", &[("family", Text("groups"))], u8::from(view.groups.omitted > 0));
-    let help = "Repeated log lines suppressed by rate limiting.";
+    let help = "Log lines left out because they repeated too often or the output was blocked.";
     out.single("ottla_log_lines_left_out_total", Counter, help, SUPPRESSED_LINES.get());
     let help = "Scrapes that omitted some groups because a coordinator did not respond.";
     out.single("ottla_metrics_groups_unanswered_total", Counter, help, group_snapshot::INCOMPLETE_SCRAPES.get());

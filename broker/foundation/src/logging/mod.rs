@@ -3,18 +3,21 @@
 //! Levels belong to named loggers and can be changed at runtime (KIP-412). Changes are not persisted.
 
 mod format;
+mod output;
 mod rate_limit;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use format::LineFormatter;
 pub use format::MULTILINE;
+use output::Output;
 pub use rate_limit::SUPPRESSED_LINES;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::Registry;
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -88,9 +91,14 @@ pub fn init(level: &str, format: &str) {
     // Config validation has already rejected any other value.
     let levels = Levels::new(LevelFilter::from_str(level).unwrap_or(LevelFilter::INFO));
     let (filter, handle) = reload::Layer::new(levels.targets());
+    let output = match Output::start(std::io::stderr()) {
+        Ok(output) => BoxMakeWriter::new(Arc::new(output)),
+        // The broker cannot start without threads either, and must say so.
+        Err(_) => BoxMakeWriter::new(std::io::stderr),
+    };
     let lines = tracing_subscriber::fmt::layer()
         .event_format(LineFormatter::new(format == "json"))
-        .with_writer(std::io::stderr)
+        .with_writer(output)
         .with_ansi(false);
     // Fails only if a test has already installed a subscriber.
     if tracing_subscriber::registry().with(filter).with(lines).try_init().is_ok() {
