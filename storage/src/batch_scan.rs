@@ -77,7 +77,7 @@ fn count_in_order(scanned: &[ScannedBatch]) -> usize {
 }
 
 /// Reads a range of batches from its start to its end.
-struct BlockReader<R> {
+pub(crate) struct BlockReader<R> {
     read: R,
     length: usize,
     /// The start of the next batch.
@@ -89,12 +89,12 @@ struct BlockReader<R> {
 }
 
 impl<R: Fn(&mut [u8], usize) -> io::Result<()>> BlockReader<R> {
-    fn new(read: R, length: usize) -> BlockReader<R> {
+    pub(crate) fn new(read: R, length: usize) -> BlockReader<R> {
         BlockReader { read, length, position: 0, block: [0; BLOCK_BYTES], loaded: 0..0 }
     }
 
     /// Returns the next batch's header and size, if the batch is complete and has a valid CRC.
-    fn next_intact_batch(&mut self) -> Option<([u8; HEADER_LEN], usize)> {
+    pub(crate) fn next_intact_batch(&mut self) -> Option<([u8; HEADER_LEN], usize)> {
         let header: [u8; HEADER_LEN] = *self.bytes_from(self.position, HEADER_LEN)?.first_chunk()?;
         let (batch, size_bytes) = Batch::parse_header(&header).ok()?;
         let (mut next, end, mut crc) = (self.position + CRC_START, self.position + size_bytes, 0);

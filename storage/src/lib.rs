@@ -51,6 +51,7 @@ pub use disk::zero_copy::{FileLocation, file_location};
 pub use disk::{Disk, DiskFile, OsDisk, disable_flushes};
 pub use error::{AppendError, ReadError, RecordError, StorageError};
 pub use journal::{CheckpointScope, Journal};
+pub use log::append::AppendTimes;
 pub use log::cleaner::{CompactionBacklog, CompactionLimits, CompactionStats, Throttler};
 pub use log::file_checks::ImplausibleTail;
 pub use log::follower_append::FollowerAppendInfo;

@@ -176,3 +176,13 @@ async fn failed_journal_flush_is_not_acknowledged_and_stops_writes() {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     assert!(read_values(&cluster, "orders", 0).await.starts_with(&values));
 }
+
+#[tokio::test]
+async fn deleted_records_leave_the_journal_once_it_is_idle() {
+    let broker = BrokerProcess::start(&[SMALL_JOURNAL]);
+    if produce_until_journaled(&broker).await.is_none() {
+        return;
+    }
+    test_support::backup::run(&broker.address, "topic purge orders");
+    test_support::backup::wait_until("the journal is removed", || !broker.data_dir().join(JOURNAL_FILE).exists());
+}

@@ -42,8 +42,19 @@ impl Cluster {
 
     /// Why nothing expires on this node, if its clock is not trusted.
     pub fn clock_problem(&self) -> Option<String> {
-        let jumped = || "its clock jumped less than an hour ago".to_owned();
-        lock(&self.clock_problem).clone().or_else(|| self.partitions().expiry_clock().has_jumped().then(jumped))
+        let clock = self.partitions().expiry_clock();
+        let jumped = || clock.has_jumped().then(|| "its clock jumped less than an hour ago".to_owned());
+        lock(&self.clock_problem).clone().or_else(|| self.suspect_gap()).or_else(jumped)
+    }
+
+    /// Why nothing expires on this node, if the reason is the time since its previous run.
+    pub fn suspect_gap(&self) -> Option<String> {
+        let (gap_ms, remaining_ms) = self.partitions().expiry_clock().suspect_gap_ms()?;
+        Some(format!(
+            "it was down for {}, or its clock is that far ahead; if the time is right, expiry resumes in {}",
+            duration(gap_ms),
+            duration(remaining_ms.cast_signed())
+        ))
     }
 
     async fn check_clock(&self, confirmed_at: &mut Instant) {

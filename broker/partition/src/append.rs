@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use foundation::clock::stamp_ms;
+use foundation::clock::{append_times, stamp_ms};
 use foundation::disk_pool::{self, InlineWritePermit, WriterClass};
 use foundation::error::AppendRejection;
 use protocol::ErrorCode;
@@ -163,7 +163,7 @@ fn append_from_client(
     let appended = if partition.dir().space.admit(size_bytes) {
         let leader_epoch = partition.leader_epoch();
         append(partition, size_bytes, leader_epoch, condition, |log| {
-            log.append(batch, leader_epoch, origin, check, stamp_ms())
+            log.append(batch, leader_epoch, origin, check, append_times())
         })
     } else {
         // Wake the housekeeping task, which frees disk space by removing files that are pending deletion.
@@ -303,8 +303,9 @@ impl Partition {
         leader_epoch: i32,
     ) -> Result<oneshot::Receiver<DurabilityResult>, AppendError> {
         let size_bytes = batch.len();
-        let write =
-            move |log: &PartitionLog| log.append(batch, leader_epoch, AppendOrigin::Coordinator, check, stamp_ms());
+        let write = move |log: &PartitionLog| {
+            log.append(batch, leader_epoch, AppendOrigin::Coordinator, check, stamp_ms().into())
+        };
         self.append_as_coordinator(size_bytes, leader_epoch, write).await
     }
 

@@ -67,6 +67,7 @@ impl Partition {
         self.permit_trim(self.log(), below, trim)?;
         if below > self.log().log_start_offset() {
             self.mark_tiered(self.may_evict());
+            self.dir().journal_signals.record_deletion();
         }
         Ok(())
     }
@@ -162,6 +163,7 @@ impl Partition {
         let is_assigned_here =
             state.is_some_and(|state| state.replicas.contains(&self.shared.replication_queues.node_id));
         permit(self, Deletion::Unassigned { is_assigned_here })?;
+        self.dir().journal_signals.record_deletion();
         let (log_dir, log) = (&self.dir().log_dir, self.log());
         let reconciled_epoch = log.last_epoch().max(self.in_sync_epoch.load(Ordering::Acquire));
         let is_redundant = |state: &PartitionState| {

@@ -54,7 +54,7 @@ pub use read::{
 pub use registry::Partitions;
 pub use repair::only_replicas::run_open_retries;
 pub use repair::repair_state::RepairStage;
-pub use repair::scrubber::{SCRUB_STATS, run_scrubber};
+pub use repair::scrubber::{CorruptOffset, SCRUB_STATS, run_scrubber};
 pub use repair::status::RepairStatus;
 use replica::change_feed::ChangeFeeds;
 pub use replica::change_feed::{ChangeFeed, PartitionKey};

@@ -219,10 +219,8 @@ async fn decode_partition(
     };
     let mut aborted = AbortedTransactions::new(aborted);
     let mut fetched = FetchedPartition { records: Vec::new(), offsets: target.offset..target.offset, end_offset };
-    let corrupt = |error: BatchError| ClientError::Corrupt {
-        what: format!("{topic_partition} at offset {}", target.offset),
-        reason: error.to_string(),
-    };
+    let what = || format!("{topic_partition} at offset {}", target.offset);
+    let corrupt = |error: BatchError| ClientError::Corrupt { what: what(), reason: error.to_string() };
     for batch in batches(&bytes) {
         let batch = match batch {
             Ok(batch) => batch,
@@ -231,6 +229,13 @@ async fn decode_partition(
             Err(BatchError::Truncated { .. }) if fetched.offsets.end > target.offset => break,
             Err(error) => return Err(corrupt(error)),
         };
+        if !batch.is_crc_valid() {
+            // The intact batches come first. The next fetch starts at this one.
+            if fetched.offsets.end > target.offset {
+                break;
+            }
+            return Err(ClientError::Corrupt { what: what(), reason: "a batch has the wrong checksum".into() });
+        }
         let is_visible = !aborted.is_aborted(&batch) && !batch.is_control();
         for piece in is_visible.then(|| batch.record_pieces(BATCH_MAX_BYTES)).into_iter().flatten() {
             let piece = piece.map_err(corrupt)?;

@@ -21,6 +21,21 @@ pub(crate) struct PendingWrites {
     pub(crate) index_bytes: u64,
 }
 
+/// The time of an append. The two differ for a while after the clock has gone back.
+#[derive(Clone, Copy, Debug)]
+pub struct AppendTimes {
+    /// Timestamps are validated against this, and `LogAppendTime` is set to it.
+    pub record_ms: i64,
+    /// Dates the segment and the producer, which must not expire early.
+    pub stamp_ms: i64,
+}
+
+impl From<i64> for AppendTimes {
+    fn from(now_ms: i64) -> AppendTimes {
+        AppendTimes { record_ms: now_ms, stamp_ms: now_ms }
+    }
+}
+
 impl PartitionLog {
     /// Validates one batch, assigns its offsets and writes it. The batch is readable on return, and durable after the
     /// next [`PartitionLog::flush`].
@@ -35,7 +50,7 @@ impl PartitionLog {
         origin: AppendOrigin,
         now_ms: i64,
     ) -> Result<LogAppendInfo, AppendError> {
-        self.append(bytes, leader_epoch, origin, TransactionCheck::Ongoing, now_ms)
+        self.append(bytes, leader_epoch, origin, TransactionCheck::Ongoing, now_ms.into())
     }
 
     /// Whether an append of `size_bytes` fits into the open active segment, and so normally does not wait for a flush.
@@ -63,10 +78,10 @@ impl PartitionLog {
         leader_epoch: i32,
         origin: AppendOrigin,
         check: TransactionCheck,
-        now_ms: i64,
+        times: AppendTimes,
     ) -> Result<LogAppendInfo, AppendError> {
         let config = self.config();
-        let batch = prepare_batch(bytes, &config, origin, now_ms)?;
+        let batch = prepare_batch(bytes, &config, origin, times.record_ms)?;
         let mut writer = self.leader_writer(leader_epoch)?;
         let parsed = Batch::parse(&batch)?;
         if parsed.has_producer_id()
@@ -78,7 +93,7 @@ impl PartitionLog {
             let log_append_time_ms = uses_log_append_time.then_some(timestamp);
             return Ok(LogAppendInfo { base_offset, last_offset, log_append_time_ms, duplicate: true });
         }
-        self.write(&mut writer, batch, leader_epoch, now_ms)
+        self.write(&mut writer, batch, leader_epoch, times.stamp_ms)
     }
 
     /// Appends a coordinator's batch only if the log still ends at `offset`, that is, if the coordinator had seen every

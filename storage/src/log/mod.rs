@@ -6,7 +6,7 @@
 //! This module has the log's state, flushing and closing. Most child modules add one operation to
 //! [`PartitionLog`].
 
-mod append;
+pub(crate) mod append;
 pub(crate) mod cleaner;
 pub(crate) mod deferred_sync;
 pub(crate) mod file_checks;

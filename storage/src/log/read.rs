@@ -1,8 +1,9 @@
 //! The read path: serves batches from the tail cache (recent batches in memory), by reading files, or as zero-copy file
 //! ranges.
 //!
-//! No checksum covers a batch's base offset and leader epoch. A read from a file checks both for every batch, except
-//! that a zero-copy read of what was just written checks only the first. Followers rely on that.
+//! A read from a file checks every batch's checksum, and its base offset and leader epoch, which no checksum covers. The
+//! exception is a zero-copy read of what was just written and has not left the page cache: it checks only the first header.
+//! Followers rely on that check.
 
 use std::cell::Cell;
 use std::io;
@@ -13,6 +14,7 @@ use protocol::records::{Batch, batches};
 
 use super::{PartitionLog, ReadBatches};
 use crate::clock::wall_ms;
+use crate::disk::zero_copy::SendMapping;
 use crate::error::{ReadError, StorageError};
 use crate::file_io::read_exact;
 use crate::mutex::lock;
@@ -22,7 +24,7 @@ use crate::segment::{BatchRange, ReadParams};
 
 /// For this long, appended bytes count as coming from the page cache, where the disk cannot have altered them.
 const FRESH_MS: u64 = 5 * 60_000;
-/// Checking the headers of a longer range takes too long for a read that must not block.
+/// Verifying a longer range takes too long for a read that must not block.
 const INLINE_CHECK_MAX_BYTES: u64 = 2 << 20;
 
 impl PartitionLog {
@@ -90,16 +92,18 @@ impl PartitionLog {
         }
         let read = |buffer: &mut [u8], position| mapping.read_nowait(buffer, position);
         let is_short = range.bytes.end - range.bytes.start <= INLINE_CHECK_MAX_BYTES;
-        if !(self.is_fresh(&range) || is_short && range.has_valid_headers(&read).ok()?) {
+        if !(self.is_fresh(&mapping, &range) || is_short && range.is_intact(&read)) {
             return None;
         }
         segment.record_mapped(range.bytes.end);
         Some(zero_copy_result(mapping.resident_window(range.bytes)?, range.next_offset, request))
     }
 
-    /// Whether this process has written `range` a moment ago.
-    fn is_fresh(&self, BatchRange { first, .. }: &BatchRange) -> bool {
-        first.base_offset >= self.opened_end_offset && first.max_timestamp.abs_diff(wall_ms()) <= FRESH_MS
+    /// Whether this process has verified and written `range` a moment ago, and it has not come back from the disk since.
+    fn is_fresh(&self, mapping: &SendMapping, BatchRange { first, .. }: &BatchRange) -> bool {
+        first.base_offset >= self.opened_end_offset
+            && first.max_timestamp.abs_diff(wall_ms()) <= FRESH_MS
+            && !mapping.has_read_from_disk()
     }
 
     /// Whether all batches of `range` were written in the leader epoch that the first one states. The receiver can then
@@ -178,11 +182,9 @@ impl PartitionLog {
         } else {
             segment.record_mapped(range.bytes.end);
             // The window comes first, because it loads the whole range with one read from the disk.
-            mapping.window(range.bytes.clone(), segment.size()).and_then(|window| match window {
-                Some(window) if self.is_fresh(&range) || range.has_valid_headers(&read_file)? => {
-                    Ok(Some(zero_copy_result(window, range.next_offset, request)))
-                }
-                _ => Ok(None),
+            mapping.window(range.bytes.clone(), segment.size()).map(|window| {
+                let window = window.filter(|_| self.is_fresh(&mapping, &range) || range.is_intact(&read_file))?;
+                Some(zero_copy_result(window, range.next_offset, request))
             })
         };
         segment.note_damage(read.map_err(StorageError::io("read", segment.path())))

@@ -147,7 +147,7 @@ mod tests {
         }
         builder.append(NOW_MS, Some(b"key"), Some(b"value"), &[]);
         let bytes = builder.build().freeze();
-        log.append(bytes, 0, AppendOrigin::Coordinator, TransactionCheck::Off, NOW_MS).unwrap();
+        log.append(bytes, 0, AppendOrigin::Coordinator, TransactionCheck::Off, NOW_MS.into()).unwrap();
     }
 
     /// Writes a closed segment with a record at offset 0 and its abort marker at 1, followed by non-transactional

@@ -16,6 +16,7 @@ use super::header::{BatchHeader, OffsetOrder};
 use super::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
 use super::{ReadParams, Segment};
 use crate::StorageError;
+use crate::batch_scan::BlockReader;
 use crate::disk::Disk;
 use crate::disk::zero_copy::SendMapping;
 use crate::file_io::read_exact;
@@ -26,9 +27,6 @@ use crate::mutex::lock;
 const BLOCK_BYTES: usize = 1024;
 /// The maximum number of headers to inspect. The index has an entry every few kilobytes, so few are needed.
 const HEADERS_MAX: usize = 256;
-/// Up to this size, copying batches in blocks costs less than a read for each header.
-const SMALL_BATCH_BYTES: u64 = 4 << 10;
-const CHECK_BLOCK_BYTES: usize = 32 << 10;
 
 /// The number of recent read ends that a segment remembers. This many concurrent sequential readers can continue
 /// without an index lookup.
@@ -76,28 +74,19 @@ impl BatchRange {
         BatchRange { bytes: first.position..first.position, next_offset: request.offset, first }
     }
 
-    /// Reads every header of the range, and returns whether all offsets and leader epochs are possible.
-    pub(crate) fn has_valid_headers(&self, read: ReadFn<'_>) -> io::Result<bool> {
-        let (mut order, mut block) = (OffsetOrder::new(self.first.base_offset..self.next_offset), Vec::new());
-        let (mut header, mut block_start) = (self.first, self.bytes.start);
-        while header.leader_epoch == self.first.leader_epoch
+    /// Reads the whole range, and returns whether all checksums are valid, and all offsets and leader epochs possible.
+    pub(crate) fn is_intact(&self, read: ReadFn<'_>) -> bool {
+        let (Range { start, end }, mut verified_bytes) = (self.bytes.clone(), 0);
+        let mut order = OffsetOrder::new(self.first.base_offset..self.next_offset);
+        let mut reader = BlockReader::new(|block, offset| read(block, start + offset as u64), (end - start) as usize);
+        while let Some((header, size_bytes)) = reader.next_intact_batch()
+            && let Some(header) = BatchHeader::parse(&header, start + verified_bytes)
+            && header.leader_epoch == self.first.leader_epoch
             && order.advance(header.base_offset, header.last_offset).is_ok()
         {
-            let position = header.end_position();
-            if position + HEADER_LEN as u64 > self.bytes.end {
-                return Ok(position == self.bytes.end);
-            }
-            if position + HEADER_LEN as u64 > block_start + block.len() as u64 {
-                let wanted_bytes = if header.size_bytes > SMALL_BATCH_BYTES { HEADER_LEN } else { CHECK_BLOCK_BYTES };
-                block.resize(wanted_bytes.min((self.bytes.end - position) as usize), 0);
-                read(&mut block, position)?;
-                block_start = position;
-            }
-            let bytes = &block[(position - block_start) as usize..][..HEADER_LEN];
-            let Some(next) = BatchHeader::parse(bytes, position) else { break };
-            header = next;
+            verified_bytes += size_bytes as u64;
         }
-        Ok(false)
+        verified_bytes == end - start
     }
 }
 

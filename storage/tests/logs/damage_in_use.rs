@@ -27,7 +27,7 @@ fn write_transactions(log: &PartitionLog, rounds: std::ops::Range<i64>) {
     for round in rounds {
         let mut batch = BatchBuilder::new(0).producer(round + 2, 0, 0).transactional();
         batch.append(1_000 + round, None, Some(&[7; 5_000]), &[]);
-        log.append(batch.build().freeze(), 0, AppendOrigin::Client, TransactionCheck::Off, 1_000).unwrap();
+        log.append(batch.build().freeze(), 0, AppendOrigin::Client, TransactionCheck::Off, 1_000.into()).unwrap();
         let (producer_id, committed) = (round + 1, round % 3 == 0);
         let marker =
             TxnMarker { producer_id, producer_epoch: 0, coordinator_epoch: 0, committed, transaction_version: 0 };

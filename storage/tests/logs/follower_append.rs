@@ -67,7 +67,7 @@ fn run_leader(log: &PartitionLog, rng: &mut Rng) -> i32 {
             4..10 => {
                 let batch = random_keyed_batch(rng, Some((id as i64, sequences[id])), id < 2, now_ms);
                 let count = batches(&batch).next().unwrap().unwrap().record_count();
-                log.append(batch, epoch, AppendOrigin::Client, TransactionCheck::Off, now_ms).unwrap();
+                log.append(batch, epoch, AppendOrigin::Client, TransactionCheck::Off, now_ms.into()).unwrap();
                 sequences[id] += count;
             }
             _ => drop(log.append_as_leader(

@@ -244,7 +244,7 @@ fn write_transactions(log: &PartitionLog) {
         let mut builder = BatchBuilder::new(0).producer(id, 0, round).transactional();
         builder.append(1_700_000_000_000, Some(b"key"), Some(&[7; 50]), &[]);
         let (bytes, check) = (builder.build().freeze(), TransactionCheck::Off);
-        log.append(bytes, 0, AppendOrigin::Client, check, 1_700_000_000_000).unwrap();
+        log.append(bytes, 0, AppendOrigin::Client, check, 1_700_000_000_000.into()).unwrap();
         if (round + i % 3) % 4 == 3 {
             let marker = TxnMarker {
                 producer_id: id,

@@ -34,7 +34,7 @@ fn append_transactional(
         Verification::Needed(guard) => TransactionCheck::Verified(guard),
     };
     let bytes = batch((id, epoch), sequence, true, &[pair(key)], NOW_MS);
-    log.append(bytes, 0, AppendOrigin::Client, check, NOW_MS)
+    log.append(bytes, 0, AppendOrigin::Client, check, NOW_MS.into())
 }
 
 fn end_txn(log: &PartitionLog, id: i64, epoch: i16, committed: bool) -> i64 {
@@ -110,7 +110,7 @@ fn transaction_starts_only_with_a_valid_verification_guard() {
         Verification::Needed(guard) => TransactionCheck::Verified(guard),
         Verification::Ongoing => panic!("no transaction is open"),
     };
-    let send = |log: &PartitionLog, check| log.append(sent(), 0, AppendOrigin::Client, check, NOW_MS);
+    let send = |log: &PartitionLog, check| log.append(sent(), 0, AppendOrigin::Client, check, NOW_MS.into());
     let is_rejected = |result| matches!(result, Err(AppendError::InvalidTxnState { producer_id: 1, .. }));
     assert!(is_rejected(append(&log, sent())), "the batch was not verified");
     let first = verify(&log);
@@ -128,8 +128,8 @@ fn transaction_starts_only_with_a_valid_verification_guard() {
     assert!(is_rejected(append(&log, batch((1, 0), 1, false, &[pair("a")], NOW_MS))), "a transaction is open");
     end_txn(&log, 1, 0, true);
     let next = batch((1, 0), 1, true, &[pair("a")], NOW_MS);
-    assert!(is_rejected(log.append(next.clone(), 0, AppendOrigin::Client, third, NOW_MS)));
-    log.append(next, 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
+    assert!(is_rejected(log.append(next.clone(), 0, AppendOrigin::Client, third, NOW_MS.into())));
+    log.append(next, 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS.into()).unwrap();
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn marker_of_the_previous_transaction_keeps_the_guard_of_the_next() {
         TransactionCheck::Verified(guard)
     };
     let send = |epoch, check| {
-        log.append(batch((1, epoch), 0, true, &[pair("a")], NOW_MS), 0, AppendOrigin::Client, check, NOW_MS)
+        log.append(batch((1, epoch), 0, true, &[pair("a")], NOW_MS), 0, AppendOrigin::Client, check, NOW_MS.into())
     };
     send(0, verify(0)).unwrap();
     let early = verify(1);
@@ -167,7 +167,7 @@ fn later_batch_cannot_overtake_one_awaiting_verification() {
     };
     let send = |id, sequence, check| {
         let bytes = batch((id, 0), sequence, true, &[pair("a")], NOW_MS);
-        log.append(bytes, 0, AppendOrigin::Client, check, NOW_MS)
+        log.append(bytes, 0, AppendOrigin::Client, check, NOW_MS.into())
     };
     // An unknown producer may use any sequence, but must not overtake the lowest sequence that awaits verification.
     let check = verify(1, 7, false);
@@ -189,7 +189,7 @@ fn coordinator_batches_join_a_transaction_without_sequences() {
         panic!("a transaction is open")
     };
     let sent = |epoch| batch((9, epoch), -1, true, &[pair("group")], NOW_MS);
-    let append = |epoch, check| log.append(sent(epoch), 0, AppendOrigin::Coordinator, check, NOW_MS);
+    let append = |epoch, check| log.append(sent(epoch), 0, AppendOrigin::Coordinator, check, NOW_MS.into());
     assert_eq!(append(3, TransactionCheck::Verified(guard)).unwrap().base_offset, 0);
     assert_eq!(append(3, TransactionCheck::Ongoing).unwrap().base_offset, 1, "identical commits are not deduplicated");
     assert!(matches!(append(2, TransactionCheck::Off), Err(AppendError::InvalidProducerEpoch { .. })));
@@ -461,7 +461,7 @@ fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
         builder.append(NOW_MS, Some(b"k"), None, &[]);
         bytes::Bytes::from(builder.build())
     };
-    log.append(deletion(), 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
+    log.append(deletion(), 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS.into()).unwrap();
     end_txn(&log, 1, 0, true);
     roll(&log);
     log.compact(NOW_MS, 1 << 20, &NoThrottle).unwrap();

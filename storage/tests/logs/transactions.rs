@@ -190,7 +190,7 @@ impl Scenario {
         let (pairs, base) = (self.pairs(), self.end());
         let bytes = batch((id, epoch), sequence, check.is_some(), &pairs, self.now_ms);
         let appended = match check {
-            Some(check) => log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms)?,
+            Some(check) => log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms.into())?,
             None => log.append_as_leader(bytes, 0, AppendOrigin::Client, self.now_ms)?,
         };
         assert_eq!((appended.base_offset, appended.duplicate), (base, false));
@@ -320,7 +320,7 @@ impl Scenario {
         self.events.push(Event { base, producer: (id, state.epoch), content });
         let (pairs, check) = (self.pairs(), TransactionCheck::Verified(guard));
         let bytes = batch((id, state.epoch), state.next_sequence, true, &pairs, self.now_ms);
-        let stale_error = expect_rejection(log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms))?;
+        let stale_error = expect_rejection(log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms.into()))?;
         assert!(matches!(stale_error, AppendError::InvalidTxnState { .. }), "{stale_error}");
         Ok(())
     }

@@ -118,7 +118,7 @@ fn reads_stop_at_any_flipped_header_bit_and_verification_finds_it() {
 
 #[test]
 fn zero_copy_read_stops_at_a_flipped_bit_in_the_middle_of_its_range() {
-    for (value_bytes, byte) in [(200, 5), (200, 15), (4_000, 7), (4_000, 11)] {
+    for (value_bytes, byte) in [(200, 5), (200, 15), (200, 100), (4_000, 7), (4_000, 11), (4_000, 3_000)] {
         let (path, batch_bytes) = (tempdir(), keyed_batch(0, value_bytes).len() as u64);
         let (dir, log) = open_first_partition(&FaultyDisk::default(), path.path(), config());
         for number in 0..100 {

@@ -185,7 +185,7 @@ fn read_committed_of_small_batches_does_not_block_until_a_transaction_aborts() {
         offset = batches(&bytes).last().unwrap().unwrap().next_offset();
     }
     let open = crate::txn_model::batch((7, 0), 0, true, &[("key".into(), "value".into())], 0);
-    log.append(open, 0, AppendOrigin::Client, TransactionCheck::Off, 0).unwrap();
+    log.append(open, 0, AppendOrigin::Client, TransactionCheck::Off, 0.into()).unwrap();
     let abort =
         TxnMarker { producer_id: 7, producer_epoch: 0, coordinator_epoch: 0, committed: false, transaction_version: 0 };
     log.append_marker(abort, 0, 0).unwrap();

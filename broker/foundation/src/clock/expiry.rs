@@ -14,6 +14,8 @@ pub(super) const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
 /// How long a jump above `TRUSTED_JUMP_MAX_MS` must persist before data expires by the new time. The delay lets an
 /// operator correct the clock, also when all nodes share it.
 const JUMP_CONFIRMATION_MS: u64 = 60 * 60 * 1000;
+/// A longer gap since the previous run may be a jump, too.
+const TRUSTED_DOWNTIME_MAX_MS: i64 = 60 * 60 * 1000;
 
 /// A node's only source of the time by which data expires.
 #[derive(Debug)]
@@ -31,16 +33,19 @@ struct State {
     was_wrong: bool,
     /// When this node last wrote to its disk before it started. The time cannot be earlier than that.
     last_write_ms: i64,
+    /// The latest time that the previous run trusted, and the monotonic time at which this one resumed from it.
+    last_run: Option<Now>,
 }
 
 impl ExpiryClock {
-    /// The clock of a node without peers, which has to assume that its system clock was correct at startup.
+    /// The clock of a node without peers or an earlier run, which has to assume that its system clock is correct.
     pub fn new(clock: Clock) -> ExpiryClock {
         let mut state = State {
             jumps: JumpGuard::new(clock.now()),
             peer_origins_ms: Some(Vec::new()),
             was_wrong: false,
             last_write_ms: i64::MIN,
+            last_run: None,
         };
         state.observe(clock.now(), Some(Comparison::Agrees { behind_ms: 0 }));
         ExpiryClock { clock, state: Mutex::new(state) }
@@ -51,11 +56,22 @@ impl ExpiryClock {
         let mut state = self.state();
         let (now, system_ms) = (self.clock.now(), system_ms());
         let comparison = state.offsets(system_ms, now.monotonic_ms).map(|offsets| offsets.compare());
-        let is_steady = state.observe(now, comparison);
+        let is_steady = state.observe(now, comparison) && state.suspect_gap(now).is_none();
         match comparison? {
             Comparison::Agrees { behind_ms } if is_steady => Some(now.wall_ms.min(system_ms - behind_ms)),
             _ => None,
         }
+    }
+
+    /// Treats a long gap since `last_run_ms` as a jump. Other nodes cannot rule that out, because they may share this clock.
+    pub fn resume(&self, last_run_ms: Option<i64>) {
+        let monotonic_ms = self.clock.monotonic_ms();
+        self.state().last_run = last_run_ms.map(|wall_ms| Now { monotonic_ms, wall_ms });
+    }
+
+    /// While a gap since the previous run keeps data from expiring, returns its length and the remaining wait.
+    pub fn suspect_gap_ms(&self) -> Option<(i64, u64)> {
+        self.state().suspect_gap(self.clock.now())
     }
 
     /// Lets nothing expire until [`ExpiryClock::compare`] is called.
@@ -112,8 +128,17 @@ impl State {
             true => Some(self.jumps.wall_offset_ms),
             false => self.peer_origins_ms.iter().flatten().flatten().max().copied(),
         };
-        set_stamp_floor(origin_ms.map(|origin_ms| origin_ms.saturating_add_unsigned(now.monotonic_ms)));
+        let floor_ms = origin_ms.map(|origin_ms| origin_ms.saturating_add_unsigned(now.monotonic_ms));
+        set_stamp_floor(floor_ms, !self.jumps.is_confirmed);
         is_steady
+    }
+
+    fn suspect_gap(&self, now: Now) -> Option<(i64, u64)> {
+        let last_run = self.last_run?;
+        let running_ms = now.monotonic_ms.saturating_sub(last_run.monotonic_ms);
+        let gap_ms = now.wall_ms.saturating_sub_unsigned(running_ms).saturating_sub(last_run.wall_ms);
+        (gap_ms > TRUSTED_DOWNTIME_MAX_MS && running_ms < JUMP_CONFIRMATION_MS)
+            .then(|| (gap_ms, JUMP_CONFIRMATION_MS - running_ms))
     }
 
     fn offsets(&self, system_ms: i64, monotonic_ms: u64) -> Option<Offsets> {
@@ -184,6 +209,21 @@ mod tests {
         let start_ms = 2 * JUMP_CONFIRMATION_MS;
         assert!(!guard.is_trusted(now(start_ms, -DAY_MS)), "a confirmed clock may have been right");
         assert!(guard.is_trusted(now(start_ms + JUMP_CONFIRMATION_MS, -DAY_MS)));
+    }
+
+    #[test]
+    fn long_gap_since_the_last_run_holds_expiry_for_an_hour_or_until_it_is_corrected() {
+        let expiry = ExpiryClock::new(Clock::start());
+        expiry.resume(Some(system_ms() - TRUSTED_DOWNTIME_MAX_MS / 2));
+        assert!(expiry.now_ms().is_some(), "an ordinary restart");
+        let last_run_ms = system_ms() - 2 * TRUSTED_DOWNTIME_MAX_MS;
+        expiry.resume(Some(last_run_ms));
+        assert_eq!(expiry.now_ms(), None);
+        let now = expiry.clock.now();
+        let is_held = |now| expiry.state().suspect_gap(now).is_some();
+        assert!(!is_held(Now { wall_ms: last_run_ms, ..now }), "the clock was corrected");
+        let later = |ms: u64| Now { monotonic_ms: now.monotonic_ms + ms, wall_ms: now.wall_ms + ms as i64 };
+        assert!(is_held(later(JUMP_CONFIRMATION_MS / 2)) && !is_held(later(JUMP_CONFIRMATION_MS)));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use coordinators::coordinator_trait::Now;
 pub use expiry::ExpiryClock;
 pub use majority::Comparison;
+use storage::AppendTimes;
 use tokio::time::{Duration, Instant, sleep_until};
 
 const UNKNOWN: i64 = i64::MIN;
@@ -20,6 +21,8 @@ static CLUSTER_ORIGIN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 static IS_OVERRULED: AtomicBool = AtomicBool::new(false);
 /// Like [`CLUSTER_ORIGIN_MS`], for a time that may be right although the clock is far behind it.
 static STAMP_ORIGIN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
+/// Whether that time is another node's, as opposed to this clock's from before it went back.
+static IS_STAMP_FROM_PEER: AtomicBool = AtomicBool::new(false);
 static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
 
 /// A clock whose monotonic time starts near zero at broker startup. Deadlines use monotonic time; only stored
@@ -60,12 +63,18 @@ pub fn wall_ms() -> i64 {
     if has_gone_back || IS_OVERRULED.load(Ordering::Relaxed) { cluster_ms } else { system_ms }
 }
 
-/// The time with which records and offsets are dated. While it is unclear which of two times is right, this is the later one,
-/// because whatever is dated in the past would expire early.
+/// The time with which offsets, files and producers are dated. While it is unclear which of two times is right, this is the
+/// later one, because whatever is dated in the past would expire early.
 pub fn stamp_ms() -> i64 {
+    append_times().stamp_ms
+}
+
+/// [`stamp_ms`], and the time that clients see in their records. That one follows a correction of the clock at once.
+pub fn append_times() -> AppendTimes {
     let wall_ms = wall_ms();
     let other_ms = STAMP_ORIGIN_MS.load(Ordering::Relaxed).saturating_add(ORIGIN.elapsed().as_millis() as i64);
-    if other_ms.saturating_sub(wall_ms) > expiry::TRUSTED_JUMP_MAX_MS { other_ms } else { wall_ms }
+    let stamp_ms = if other_ms.saturating_sub(wall_ms) > expiry::TRUSTED_JUMP_MAX_MS { other_ms } else { wall_ms };
+    AppendTimes { stamp_ms, record_ms: if IS_STAMP_FROM_PEER.load(Ordering::Relaxed) { stamp_ms } else { wall_ms } }
 }
 
 /// The system clock; 0 if it is set before 1970.
@@ -81,7 +90,8 @@ fn set_cluster_time(now_ms: i64, overrules_system_clock: bool) {
 }
 
 /// Records the time that [`stamp_ms`] uses if the clock is far behind it.
-fn set_stamp_floor(now_ms: Option<i64>) {
+fn set_stamp_floor(now_ms: Option<i64>, is_from_peer: bool) {
+    IS_STAMP_FROM_PEER.store(is_from_peer, Ordering::Relaxed);
     let origin_ms = now_ms.map_or(UNKNOWN, |now_ms| now_ms.saturating_sub(ORIGIN.elapsed().as_millis() as i64));
     STAMP_ORIGIN_MS.store(origin_ms, Ordering::Relaxed);
     if stamp_ms() > wall_ms() {

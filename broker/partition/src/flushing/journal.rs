@@ -3,10 +3,11 @@
 //!
 //! An idle or lightly used broker has no journal. The broker adds up the time of the small flushes that requests
 //! wait for, and creates the journal once they have cost about as much as writing the journal file. The journal is kept until
-//! shutdown or until disk space runs low. It needs metadata version 3, because earlier releases would not replay it.
+//! shutdown, until disk space runs low, or until its old entries must be erased. It needs metadata version 3, because earlier
+//! releases would not replay it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
@@ -33,6 +34,10 @@ const CREATE_BACKOFF: Duration = Duration::from_secs(60);
 const FREE_SPACE_DIVISOR: u64 = 16;
 /// The minimum journal size. A smaller journal would be full most of the time.
 const SIZE_MIN_BYTES: u64 = 1 << 20;
+/// A journal that is not overwritten within this time is removed, so that no record stays in it for twice as long.
+const OVERWRITE_TIME_MAX: Duration = Duration::from_mins(30);
+/// After a deletion, a journal is removed once it has been idle for this long.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// How the flusher wakes the journal task.
 pub(crate) struct JournalSignals {
@@ -40,6 +45,8 @@ pub(crate) struct JournalSignals {
     flushing_us: AtomicU64,
     /// The value of `flushing_us` at which creating a journal pays off.
     demand_us: u64,
+    /// Whether records were deleted, of which the journal may have copies.
+    has_deletion: AtomicBool,
     wake: Notify,
 }
 
@@ -47,7 +54,16 @@ impl JournalSignals {
     /// `size_bytes` is `ottla.log.journal.bytes`.
     pub(crate) fn new(size_bytes: u64) -> JournalSignals {
         let demand_us = if size_bytes == 0 { 0 } else { size_bytes.max(SIZE_MIN_BYTES) / CREATE_BYTES_PER_US };
-        JournalSignals { flushing_us: AtomicU64::new(0), demand_us, wake: Notify::new() }
+        JournalSignals {
+            flushing_us: AtomicU64::new(0),
+            demand_us,
+            has_deletion: AtomicBool::new(false),
+            wake: Notify::new(),
+        }
+    }
+
+    pub(crate) fn record_deletion(&self) {
+        self.has_deletion.store(true, Ordering::Relaxed);
     }
 
     /// Counts a flush that a request waited for and that a journal could have replaced. Wakes the journal task once
@@ -68,6 +84,29 @@ impl JournalSignals {
     }
 }
 
+/// Decides when a journal is removed to erase its old entries. A checkpoint frees their space, but leaves them readable.
+struct Erasure {
+    /// The time and the journal's position when the current lap of the ring began, and at the last commit.
+    lap_start: (Instant, u64),
+    last_commit: (Instant, u64),
+}
+
+impl Erasure {
+    fn new(now: Instant, written_bytes: u64) -> Erasure {
+        Erasure { lap_start: (now, written_bytes), last_commit: (now, written_bytes) }
+    }
+
+    fn is_due(&mut self, now: Instant, written_bytes: u64, capacity_bytes: u64, has_deletion: bool) -> bool {
+        if written_bytes != self.last_commit.1 {
+            self.last_commit = (now, written_bytes);
+        }
+        if written_bytes - self.lap_start.1 >= capacity_bytes {
+            self.lap_start = (now, written_bytes);
+        }
+        now - self.lap_start.0 >= OVERWRITE_TIME_MAX || has_deletion && now - self.last_commit.0 >= IDLE_TIME_MAX
+    }
+}
+
 fn is_half_full(journal: &Journal) -> bool {
     journal.used_bytes() > journal.capacity_bytes() / 2
 }
@@ -81,6 +120,7 @@ pub fn run_journal(
     Box::pin(async move {
         let (journal, signals) = (dir.log_dir.journal(), &dir.journal_signals);
         let mut window_start = Instant::now();
+        let mut erasure = Erasure::new(window_start, 0);
         while dir.is_online() {
             let is_woken = tokio::select! {
                 () = signals.wake.notified() => true,
@@ -94,12 +134,17 @@ pub fn run_journal(
                 // Checkpoint when the timer fires. After a wake-up, do so only if the journal is still half full, because
                 // the wake-up may date from before the last checkpoint.
                 if !is_woken || is_half_full(journal) {
+                    let has_deletion = signals.has_deletion.load(Ordering::Relaxed);
+                    let erases =
+                        erasure.is_due(Instant::now(), journal.written_bytes(), journal.capacity_bytes(), has_deletion);
                     // Ignore the result: a failure has already been logged and has taken the log directory offline.
-                    drop(tokio::task::spawn_blocking(move || worker.maintain_journal(&own_dir)).await);
+                    drop(tokio::task::spawn_blocking(move || worker.maintain_journal(&own_dir, erases)).await);
                 }
             } else if window_start.elapsed() <= DEMAND_WINDOW
                 && partitions.image().metadata_version() >= MetadataVersion::V3
             {
+                signals.has_deletion.store(false, Ordering::Relaxed);
+                erasure = Erasure::new(Instant::now(), journal.written_bytes());
                 let is_created =
                     tokio::task::spawn_blocking(move || worker.create_journal(&own_dir)).await.unwrap_or(false);
                 tokio::select! {
@@ -163,8 +208,12 @@ impl Partitions {
     }
 
     /// Runs a checkpoint, or removes a journal that should no longer be used. Blocks on the disk.
-    fn maintain_journal(&self, dir: &LocalDir) -> Result<(), StorageError> {
+    fn maintain_journal(&self, dir: &LocalDir, erases: bool) -> Result<(), StorageError> {
         let journal = dir.log_dir.journal();
+        if erases {
+            info!("removing the journal to erase its old entries; it is created again on demand");
+            return journal.remove();
+        }
         if dir.space.is_near_reserve(journal.capacity_bytes()) {
             info!("removing the journal to free disk space; partitions are flushed separately");
             return journal.remove();
@@ -187,5 +236,23 @@ impl Partitions {
             }
         }
         journal.checkpoint(CheckpointScope::All)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn journal_is_erased_if_it_is_overwritten_too_slowly_or_idle_after_a_deletion() {
+        let start = Instant::now();
+        let first_due_minute = |bytes_per_minute: u64, has_deletion: bool| {
+            let mut erasure = Erasure::new(start, 0);
+            (1..300).find(|n| erasure.is_due(start + Duration::from_mins(*n), n * bytes_per_minute, 1000, has_deletion))
+        };
+        assert_eq!(first_due_minute(40, true), None, "new entries replace the old ones in time");
+        assert_eq!(first_due_minute(30, true), Some(30));
+        assert_eq!(first_due_minute(0, false), Some(30));
+        assert_eq!(first_due_minute(0, true), Some(1));
     }
 }

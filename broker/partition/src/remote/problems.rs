@@ -30,6 +30,7 @@ pub enum Activity {
     TierRepair,
     BranchCheck,
     StaleGenerationCheck,
+    History,
 }
 
 impl Activity {
@@ -47,6 +48,7 @@ impl Activity {
             Activity::TierRepair => backup_summary::UNCHECKED_TIERED_STORAGE,
             Activity::BranchCheck => backup_summary::BRANCHED_HISTORY,
             Activity::StaleGenerationCheck => backup_summary::STALE_GENERATION,
+            Activity::History => "the bucket lacks the earlier restore points",
         }
     }
 

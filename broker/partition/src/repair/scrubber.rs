@@ -62,6 +62,14 @@ pub(crate) struct SuspectOffsets {
     added: Notify,
     /// Notified when a replicated log has an offset gap that only other replicas can explain.
     gap_found: Notify,
+    corruption_found: Notify,
+}
+
+/// The first offset of a log that is known to be corrupt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CorruptOffset {
+    pub key: PartitionKey,
+    pub offset: i64,
 }
 
 impl Partition {
@@ -110,6 +118,26 @@ impl Partitions {
     pub fn corrupt_logs(&self) -> Vec<TopicPartition> {
         let corrupt = self.all().into_iter().filter(|partition| !partition.log().damage().is_empty());
         corrupt.map(|partition| partition.log().partition().clone()).collect()
+    }
+
+    /// Where the next run finds the logs of [`Partitions::corrupt_logs`] corrupt, without waiting for its scrubber.
+    pub fn corrupt_offsets(&self) -> Vec<CorruptOffset> {
+        let first = |partition: Arc<Partition>| {
+            Some(CorruptOffset { key: partition.key(), offset: partition.log().damage().first()?.offsets.start })
+        };
+        self.all().into_iter().filter_map(first).collect()
+    }
+
+    /// Verifies the batches that an earlier run found corrupt. Blocks on the disk.
+    pub fn verify_offsets(&self, offsets: &[CorruptOffset]) {
+        for CorruptOffset { key, offset } in offsets {
+            self.get_open(key.0, key.1).inspect(|partition| self.verify_offset(partition, *offset));
+        }
+    }
+
+    /// Waits until [`Partitions::corrupt_offsets`] may have a new entry.
+    pub async fn corruption_found(&self) {
+        self.shared.suspects.corruption_found.notified().await;
     }
 
     /// Waits until the scrubber has found offset gaps that it cannot explain, and returns them. Those that are not settled
@@ -167,6 +195,7 @@ impl Partitions {
 
     fn report_damage(&self, partition: &Partition, damage: &Damage) {
         SCRUB_STATS.corruptions.add(1);
+        self.shared.suspects.corruption_found.notify_one();
         let (first_offset, last_offset, error) = (damage.offsets.start, damage.offsets.end - 1, damage.to_error());
         error!(%partition, first_offset, last_offset, %error, "corrupt records found; they are not served from this replica; check the disk");
         let (topic_id, index) = partition.key();

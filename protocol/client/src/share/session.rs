@@ -200,7 +200,9 @@ pub(super) fn decode(
     let (mut acquired, mut records, mut missing) = (acquired.peekable(), Vec::new(), Vec::new());
     for batch in batches(&data.records.into_bytes()) {
         let batch = batch.map_err(malformed)?;
-        if batch.is_control() {
+        if !batch.is_crc_valid() {
+            return Err(corrupt("a batch has the wrong checksum".into()));
+        } else if batch.is_control() {
             continue;
         }
         for piece in batch.record_pieces(BATCH_MAX_BYTES) {

@@ -16,8 +16,8 @@ pub(in crate::mutants) const MUTANTS: &[SimulatedMutant] = &[
     SimulatedMutant {
         name: "clock-trusted-alone",
         file: "broker/foundation/src/clock/expiry.rs",
-        find: "        let is_steady = state.observe(now, comparison);\n",
-        replace: "        let is_steady = state.observe(now, comparison);\n        let is_ahead = |offsets: Offsets| matches!(offsets.compare(), Comparison::Disagrees { ahead_ms: 1.. });\n        if is_steady && state.offsets(system_ms, now.monotonic_ms).is_some_and(is_ahead) && MUTATED {\n            return Some(system_ms);\n        }\n",
+        find: "        let is_steady = state.observe(now, comparison) && state.suspect_gap(now).is_none();\n",
+        replace: "        let is_steady = state.observe(now, comparison) && state.suspect_gap(now).is_none();\n        let is_ahead = |offsets: Offsets| matches!(offsets.compare(), Comparison::Disagrees { ahead_ms: 1.. });\n        if is_steady && state.offsets(system_ms, now.monotonic_ms).is_some_and(is_ahead) && MUTATED {\n            return Some(system_ms);\n        }\n",
     },
     SimulatedMutant {
         name: "follower-applies-retention",
