@@ -84,7 +84,7 @@ impl Attempt<'_> {
         let point = backup.write_point(key, (started_at, times), collected, last).await?;
         problems.set(Activity::PartialPoint, problem);
         if is_requested || last.is_some_and(|last| last.invalidations != point.invalidations) {
-            backup.audit(&point.key).await?;
+            backup.audit(&point.key, &[]).await?;
         }
         *lock(&backup.own_point) = (times.completed_ms, is_lacking);
         backup.cluster.change_backup(BackupChange::CompletePoint { generation, number, times }).await?;

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use archive::{Catalog, Generation, Origin, continued_generation_name, format_time, generation_name, is_continuation};
+use archive::{
+    Catalog, Generation, History, Origin, continued_generation_name, format_time, generation_name, is_continuation,
+};
 use cluster::{Cluster, new_id};
 use foundation::clock::wall_ms;
 use futures_util::future::BoxFuture;
@@ -109,6 +111,10 @@ impl Backup {
             if is_continuation(&successor, &newest) {
                 origin = earlier.successor(&newest.generation, newest.number, None).origin.unwrap_or_default();
             }
+        }
+        // An unmounted volume or a mistyped prefix looks the same as a move, so only the operator can tell.
+        if !is_own && previous.is_some_and(|previous| previous.newest_point.is_some()) {
+            archive.mark_history(&name, History::Lost).await?;
         }
         let previous = previous.map(|previous| previous.generation.clone());
         let description = Generation { ancestors, origin: Some(origin), ..Default::default() };

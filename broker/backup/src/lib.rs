@@ -9,6 +9,7 @@ mod attempt;
 mod audit;
 mod bucket_check;
 mod error;
+mod final_point;
 mod generation;
 mod log_reader;
 mod participant;

@@ -32,6 +32,7 @@ pub(super) async fn run(backup: Arc<Backup>) {
             (last, is_confirmed, failures, interrupted_at) = (None, false, 0, None);
             problems.clear(Activity::RestorePoints, "");
             problems.clear(Activity::PartialPoint, "");
+            problems.clear(Activity::History, "");
             sleep(CHECK_INTERVAL.min(interval)).await;
             continue;
         }
@@ -52,6 +53,9 @@ pub(super) async fn run(backup: Arc<Backup>) {
             let generation = backup.uploader.bucket_check.generation().await?;
             if !is_confirmed {
                 backup.copy_from_source().await?;
+            }
+            if last.as_ref().is_none_or(|last| last.key.generation != generation) || problems.has(Activity::History) {
+                backup.check_history(&generation).await?;
             }
             is_confirmed = true;
             let may_be_partial = is_stuck || last.as_ref().is_some_and(|last| last.has_unavailable);

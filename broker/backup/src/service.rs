@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use archive::PointKey;
 use bytes::Bytes;
 use cluster::Cluster;
 use coordinator_runtime::TransactionCoordinators;
@@ -12,6 +11,7 @@ use partition::remote::RemoteStorage;
 use protocol::ErrorCode;
 use tokio::sync::{Mutex, watch};
 
+use super::audit::Audited;
 use super::error::BackupError;
 use super::participant::Participant;
 use super::peers::{active_brokers, send_to_peer};
@@ -28,8 +28,8 @@ pub struct Backup {
     pub(super) requested_after_ms: watch::Sender<i64>,
     /// When this broker last completed a restore point, and whether that lacks records.
     pub(super) own_point: std::sync::Mutex<(i64, bool)>,
-    /// The newest restore point that this broker has audited. The lock serializes the audits.
-    pub(super) audited: Mutex<Option<PointKey>>,
+    /// The lock serializes the audits.
+    pub(super) audited: Mutex<Audited>,
 }
 
 impl Backup {
@@ -112,6 +112,7 @@ impl Backup {
                 self.request_tier_checks(partitions.as_deref(), *reads_records);
                 Ok(Response::Done)
             }
+            Request::Audit { point, suspects } => self.audit_reported(point, suspects).await.map(|()| Response::Done),
         }
     }
 }

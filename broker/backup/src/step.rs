@@ -1,6 +1,6 @@
 //! The messages with which brokers take a restore point together. Brokers of different releases exchange them.
 
-use archive::{KeyId, PartitionPoint};
+use archive::{KeyId, PartitionPoint, Suspect};
 use partition::remote::Activity;
 use serde::{Deserialize, Serialize};
 use state::cluster::{OFFSETS_TOPIC, PartitionId, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
@@ -44,6 +44,8 @@ pub(super) enum Request {
     /// Has the broker compare its replicas with tiered storage, and upload what is lost there. With `None` it checks all
     /// of them, and the next restore point waits for that.
     CheckTiers { partitions: Option<Vec<PartitionId>>, reads_records: bool },
+    /// Has the broker that takes the restore points audit the one with this key, and read the blocks of `suspects`.
+    Audit { point: String, suspects: Vec<Suspect> },
 }
 
 /// The steps of an attempt, in order. Each is complete on all brokers before the next starts.

@@ -54,7 +54,7 @@ async fn sweep(backup: &Backup) -> Result<bool, BackupError> {
     let Some(newest) = catalog.points(&state.generation).last() else { return Ok(false) };
     check_generations(backup, state, &catalog);
     // Older points may be the only complete ones, or the source of a topic that is being restored.
-    if !backup.audit(newest).await? || backup.cluster.image().needs_restore_points() {
+    if !backup.audit(newest, &[]).await? || backup.cluster.image().needs_restore_points() {
         return Ok(false);
     }
     let Some(now_ms) = backup.cluster.partitions().expiry_clock().now_ms() else { return Ok(false) };

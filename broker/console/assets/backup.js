@@ -10,7 +10,7 @@ import { openDialog } from "./sheet.js";
 
 const POLL_MS = 2000;
 
-/** @typedef {{time_ms: number, generation: string, partial: boolean}} Point */
+/** @typedef {{time_ms: number, generation: string, partial: boolean, damaged: boolean}} Point */
 
 /** @type {import("./app.js").Page} */
 export async function showBackup(main, signal) {
@@ -26,7 +26,8 @@ export async function showBackup(main, signal) {
     el("button", { type: "button", "data-time": point.time_ms, "aria-label": `${label} ${utcTime(point.time_ms)}` }, label);
   const list = listing(/** @type {import("./listing.js").Column<Point>[]} */ ([
     { title: "Time (UTC)", value: (point) => utcTime(point.time_ms) },
-    { title: "State", value: (point) => Number(point.partial), show: ({ partial }) => el("span", { class: `state ${partial ? "warn" : "good"}` }, partial ? "Partial" : "Complete") },
+    { title: "State", value: (point) => point.damaged ? 2 : Number(point.partial), show: ({ partial, damaged }) =>
+      el("span", { class: `state ${damaged ? "bad" : partial ? "warn" : "good"}` }, damaged ? "Damaged" : partial ? "Partial" : "Complete") },
     { title: "Generation~", value: (point) => point.generation },
     { title: "Actions", value: () => 0, show: (point) => el("div", { class: "actions small" }, button("Verify", point), button("Restore a topic", point)) },
   ]), "There is no restore point yet.", true);

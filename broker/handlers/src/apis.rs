@@ -87,7 +87,7 @@ pub fn apis() -> Vec<Api> {
         async_immediate::<prepare_join::PrepareJoinRequest, _, _>(0..=0, crate::prepare_join::handle),
         async_immediate::<remove_nodes::RemoveNodesRequest, _, _>(0..=0, crate::remove_nodes::handle),
         async_immediate::<fence_standalone::FenceStandaloneRequest, _, _>(0..=1, crate::fence_standalone::handle),
-        async_deferred::<backup::BackupRequest, _, _>(0..=0, crate::backup::handle),
+        async_deferred::<backup::BackupRequest, _, _>(0..=1, crate::backup::handle),
         async_deferred::<backup_step::BackupStepRequest, _, _>(0..=0, crate::backup::handle_step),
         async_deferred::<mirror::MirrorRequest, _, _>(0..=0, crate::mirror::handle),
         async_immediate::<tiered_end::TieredEndRequest, _, _>(0..=0, crate::tiered_end::handle),

@@ -20,8 +20,8 @@ pub(crate) async fn handle(context: Context, request: BackupRequest) -> HandlerO
 }
 
 async fn execute(context: &Context, request: &BackupRequest) -> Result<BackupResponse, ApiError> {
-    let restores_topic = !request.restore_topic.is_empty();
-    let is_change = request.point_after_ms != 0 || request.is_full || restores_topic;
+    let (restores_topic, reports_damage) = (!request.restore_topic.is_empty(), !request.damaged_point.is_empty());
+    let is_change = request.point_after_ms != 0 || request.is_full || restores_topic || reports_damage;
     context.check_cluster(if is_change { Operation::Alter } else { Operation::Describe })?;
     let Some(backup) = context.broker.backup().filter(|backup| backup.is_writable() || !is_change) else {
         return match is_change {
@@ -33,6 +33,9 @@ async fn execute(context: &Context, request: &BackupRequest) -> Result<BackupRes
     };
     if request.is_full {
         backup.upload_again().await?;
+    }
+    if reports_damage {
+        backup.report_damage(request).await?;
     }
     let mut restored_point_ms = 0;
     if restores_topic {

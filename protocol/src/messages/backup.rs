@@ -2,12 +2,12 @@
 //!
 //! This API is Ottla's own. Its key is far above Kafka's, and brokers do not advertise it.
 
-use crate::ErrorCode;
 use crate::api::*;
+use crate::{ErrorCode, Uuid};
 
 api! {
     /// Starts what the request asks for without waiting for it, and describes the backup.
-    Backup = 10007, versions 0..=0;
+    Backup = 10007, versions 0..=1;
 
     request BackupRequest {
         /// Requests a restore point that starts after this time, which is capped at the present. 0 requests none.
@@ -22,6 +22,9 @@ api! {
         restore_time_ms: i64,
         /// The generation to restore the topic from, or empty for the cluster's own and its ancestors.
         restore_generation: String,
+        /// The key of a restore point that a verification has found damaged, or empty. The cluster audits and repairs it.
+        damaged_point: String [since 1],
+        damaged_offsets: Vec<DamagedOffset> [since 1],
     }
 
     response BackupResponse {
@@ -43,6 +46,12 @@ api! {
         downloaded_bytes: i64,
         restoring_topics: Vec<String>,
         problems: Vec<BackupProblem>,
+    }
+
+    struct DamagedOffset {
+        topic_id: Uuid,
+        partition: i32,
+        offset: i64,
     }
 
     struct BackupProblem {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use archive::{ArchiveError, Coverage, PartitionPoint, PointKey, format_time};
+use archive::{ArchiveError, Coverage, LATEST, PartitionPoint, PointKey, format_time};
 use cluster::new_id;
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
@@ -18,6 +18,8 @@ use crate::service::Backup;
 
 /// How many restore points are read at once in the search for a topic.
 const CONCURRENT_POINTS: usize = 16;
+/// How many topics of one name are offered as a choice.
+const CANDIDATES_MAX: usize = 10;
 
 pub struct TopicRestoreRequest<'a> {
     pub topic: &'a str,
@@ -55,8 +57,13 @@ impl Backup {
                 );
                 ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message)
             };
-            let key =
-                self.newest_with_topic(&points, request.topic).await.map_err(unavailable)?.ok_or_else(not_found)?;
+            // Without a time, the topic that was deleted and the one that took its name are equally likely to be meant.
+            let count_max = if request.time_ms == LATEST { CANDIDATES_MAX } else { 1 };
+            let key = match self.newest_with_topic(&points, request.topic, count_max).await.map_err(unavailable)?[..] {
+                [] => return Err(not_found()),
+                [key] => key,
+                ref candidates => return Err(self.ambiguous(request.topic, candidates).await),
+            };
             let is_own = key.generation == state.generation;
             let has_expired = is_own && key.number < state.oldest_point_number;
             if has_expired && request.generation.is_none() {
@@ -98,12 +105,41 @@ impl Backup {
         self.remote.archive.mark_restore(&state.generation, state.last_point_number, &source.generation).await
     }
 
-    /// Finds the first of `points`, which are ordered newest first, that has the topic.
+    /// Lists the topics that have had one name, each with the time that selects it.
+    async fn ambiguous(&self, topic: &str, candidates: &[&PointKey]) -> ApiError {
+        let mut choices = Vec::new();
+        for key in candidates {
+            let count = self.offset_count(key, topic).await.map(|count| format!(" ({count} offsets)"));
+            choices.push(format!("--at {}{}", format_time(key.time_ms), count.unwrap_or_default()));
+        }
+        let message = format!(
+            "Topic '{topic}' was deleted and created again, so the backup has several of that name. Choose one by its last \
+             restore point, newest first: {}.",
+            choices.join(", ")
+        );
+        ApiError::new(ErrorCode::INVALID_REQUEST, message)
+    }
+
+    async fn offset_count(&self, key: &PointKey, topic: &str) -> Option<i64> {
+        let archive = &self.remote.archive;
+        let point = archive.point(&key.to_string()).await.ok()?;
+        let id = saved_topics(&archive.metadata(&point).await.ok()?).get(topic)?.id;
+        Some(
+            topic_rows(&archive.partitions(&point).await.ok()?, id)
+                .iter()
+                .map(|row| row.end_offset - row.start_offset)
+                .sum(),
+        )
+    }
+
+    /// For up to `count_max` topics with this name, finds the first of `points` that has it. They are ordered newest first.
     async fn newest_with_topic<'a>(
         &self,
         points: &[&'a PointKey],
         topic: &str,
-    ) -> Result<Option<&'a PointKey>, ArchiveError> {
+        count_max: usize,
+    ) -> Result<Vec<&'a PointKey>, ArchiveError> {
+        let (mut found, mut ids) = (Vec::new(), Vec::new());
         let (archive, mut rest) = (&self.remote.archive, points.iter().copied());
         // The generation of the last point that was searched, since when it has had the same topics, and its metadata.
         let mut searched: Option<(&str, u64, BlockRef)> = None;
@@ -116,17 +152,30 @@ impl Backup {
             let keys: Vec<_> =
                 rest.by_ref().filter(|key| !is_searched(&searched, key)).take(CONCURRENT_POINTS).collect();
             if keys.is_empty() {
-                return Ok(None);
+                return Ok(found);
             }
             let names: Vec<_> = keys.iter().map(ToString::to_string).collect();
             for (key, point) in keys.into_iter().zip(join_all(names.iter().map(|name| archive.point(name))).await) {
                 if is_searched(&searched, key) {
                     continue;
                 }
-                let point = point?;
-                let is_same = searched.as_ref().is_some_and(|(.., metadata)| *metadata == point.metadata);
-                if !is_same && saved_topics(&archive.metadata(&point).await?).contains_key(topic) {
-                    return Ok(Some(key));
+                let read = async {
+                    let point = point?;
+                    let is_same = searched.as_ref().is_some_and(|(.., metadata)| *metadata == point.metadata);
+                    let records = if is_same { Vec::new() } else { archive.metadata(&point).await? };
+                    Ok((saved_topics(&records).get(topic).map(|saved| saved.id), point))
+                };
+                let (id, point) = match read.await {
+                    // An older point that cannot be restored is no candidate.
+                    Err(error) if !found.is_empty() && !matches!(error, ArchiveError::Bucket(_)) => continue,
+                    read => read?,
+                };
+                if let Some(id) = id.filter(|id| !ids.contains(id)) {
+                    found.push(key);
+                    ids.push(id);
+                }
+                if found.len() == count_max {
+                    return Ok(found);
                 }
                 searched = Some((&key.generation, point.same_topics_since.unwrap_or(key.number), point.metadata));
             }

@@ -1,12 +1,15 @@
 //! `/api/backup`: lists, takes and verifies restore points, and restores topics.
 
-use archive::{Archive, ArchiveError, DamagedRecords, LATEST, PointKey, Verification};
+use std::collections::BTreeMap;
+
+use archive::{Archive, ArchiveError, DamagedRecords, LATEST, PointKey, Verification, damage_report};
 use protocol::messages::backup::{BackupRequest, BackupResponse};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Duration, Instant, timeout};
+use tracing::warn;
 
 use super::kafka_client::ConsoleSession;
 use super::record_match::json_line;
@@ -58,9 +61,16 @@ pub(super) async fn request_point(session: &ConsoleSession) -> Result<Value, Api
 /// `GET /api/backup/points`: the restore points of the cluster and of those that it was restored from, newest first.
 pub(super) async fn list_points(session: &ConsoleSession) -> Result<Value, ApiError> {
     session.require(Operation::Describe, Resource::CLUSTER)?;
-    let points = points(session, archive(session)?).await?;
-    let row =
-        |key: &PointKey| json!({ "time_ms": key.time_ms, "generation": key.generation, "partial": key.is_partial });
+    let archive = archive(session)?;
+    let (points, mut damaged) = (points(session, archive).await?, BTreeMap::new());
+    for same_generation in points.chunk_by(|one, other| one.generation == other.generation) {
+        let generation = &same_generation[0].generation;
+        damaged.insert(generation, list(archive.damaged_points(generation)).await?);
+    }
+    let row = |key: &PointKey| {
+        let is_damaged = damaged[&key.generation].contains(key.number);
+        json!({ "time_ms": key.time_ms, "generation": key.generation, "partial": key.is_partial, "damaged": is_damaged })
+    };
     let listed = points.iter().rev().step_by(points.len().div_ceil(POINTS_MAX).max(1));
     Ok(json!({ "total": points.len(), "points": listed.map(row).collect::<Vec<_>>() }))
 }
@@ -77,12 +87,16 @@ async fn points(session: &ConsoleSession, archive: &Archive) -> Result<Vec<Point
     let (image, mut points) = (session.image(), Vec::new());
     let Some(state) = image.backup() else { return Ok(points) };
     for generation in state.ancestors.iter().chain([&state.generation]) {
-        let listed = timeout(LIST_TIMEOUT, archive.points(generation)).await;
-        let listed =
-            listed.map_err(|_| ApiError::new(503, "REQUEST_TIMED_OUT", "the bucket did not respond in time"))?;
-        points.extend(listed.map_err(bucket_error)?);
+        points.extend(list(archive.points(generation)).await?);
     }
     Ok(points)
+}
+
+async fn list<T>(listing: impl Future<Output = Result<T, ArchiveError>>) -> Result<T, ApiError> {
+    let listed = timeout(LIST_TIMEOUT, listing).await;
+    listed
+        .map_err(|_| ApiError::new(503, "REQUEST_TIMED_OUT", "the bucket did not respond in time"))?
+        .map_err(bucket_error)
 }
 
 fn bucket_error(error: ArchiveError) -> ApiError {
@@ -172,7 +186,17 @@ async fn run_verification(
             let _ = lines.try_send(json_line(&json!({ "bytes": progress.bytes, "total_bytes": progress.total_bytes })));
         }
     };
-    match archive.verify(key, on_block).await {
+    let found = archive.verify(key, on_block).await;
+    let suspects = match &found {
+        Ok(found) => (found.damaged_blocks > 0).then_some(&found.suspects[..]),
+        Err(error) => error.is_damage().then_some(&[][..]),
+    };
+    if let Some(suspects) = suspects
+        && let Err(error) = send(session, &damage_report(key, suspects)).await
+    {
+        warn!(point = %key, error = error.message, "failed to start the repair of a damaged restore point");
+    }
+    match found {
         Err(error) => json!({ "problem": { "error": "KAFKA_STORAGE_ERROR", "message": error.to_string() } }),
         Ok(found) => json!({ "end": {
             "time_ms": key.time_ms,

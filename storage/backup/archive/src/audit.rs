@@ -2,21 +2,36 @@
 
 use futures_util::future::BoxFuture;
 use ordered::OrderBy;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 
 use bucket::ObjectInfo;
+use serde::{Deserialize, Serialize};
 use state::cluster::PartitionId;
 
 use crate::block::end_position;
 use crate::error::ArchiveError;
 use crate::extent::Extent;
-use crate::keys::PointKey;
+use crate::keys::{PointKey, SliceKey, shared_point_number};
 use crate::point::PartitionPoint;
 use crate::reader::ExtentCursor;
 use crate::store::Archive;
 
 const MISSING_KEYS_MAX: usize = 10_000;
+/// How many blocks an audit reads at random, to find damage that keeps the size.
+const SAMPLED_BLOCKS: usize = 16;
+
+/// An offset whose block was found corrupt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Suspect {
+    pub partition: PartitionId,
+    pub offset: i64,
+}
+
+impl Suspect {
+    /// The most that an audit reads.
+    pub const COUNT_MAX: usize = 1000;
+}
 
 /// What a restore point lacks. The default is nothing.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,6 +42,61 @@ pub struct Damage {
     pub partitions: Vec<(PartitionId, u32)>,
     /// The keys of the missing slices, up to a limit.
     pub missing_keys: BTreeSet<String>,
+    /// The blocks that were read, and are corrupt.
+    pub corrupt: Vec<Suspect>,
+    /// No earlier restore point of the generation has any of the damaged objects.
+    pub since_point: Option<u64>,
+}
+
+impl Damage {
+    pub fn is_none(&self) -> bool {
+        self.shared.is_none() && self.partitions.is_empty()
+    }
+
+    fn add_extent(&mut self, generation: &str, row: &PartitionPoint, extent: &Extent, problem: &str) {
+        let key = &extent.block.key;
+        let written_for = match SliceKey::parse(key) {
+            Some(slice) => {
+                if self.partitions.iter().all(|(id, _)| *id != row.partition) {
+                    self.partitions.push((row.partition, row.backup.revision));
+                }
+                if slice.generation == generation { slice.point_number } else { 0 }
+            }
+            None => {
+                self.shared.get_or_insert_with(|| format!("object {key} {problem}"));
+                shared_point_number(key).unwrap_or(0)
+            }
+        };
+        self.since_point = Some(self.since_point.map_or(written_for, |number| number.min(written_for)));
+    }
+}
+
+/// The blocks that an audit reads: those of the suspects, and a random sample of the others.
+struct Sample<'a> {
+    suspects: &'a [Suspect],
+    sampled_blocks: usize,
+    hasher: RandomState,
+    suspected: Vec<(&'a PartitionPoint, Extent)>,
+    /// The blocks with the lowest hashes.
+    random: BTreeMap<u64, (&'a PartitionPoint, Extent)>,
+}
+
+impl<'a> Sample<'a> {
+    fn new(suspects: &'a [Suspect], sampled_blocks: usize) -> Sample<'a> {
+        Sample { suspects, sampled_blocks, hasher: RandomState::new(), suspected: Vec::new(), random: BTreeMap::new() }
+    }
+
+    fn offer(&mut self, row: &'a PartitionPoint, extent: &Extent) {
+        let is_inside =
+            |suspect: &Suspect| suspect.partition == row.partition && extent.offsets.contains(&suspect.offset);
+        if self.suspects.iter().any(is_inside) {
+            return self.suspected.push((row, extent.clone()));
+        }
+        self.random.insert(self.hasher.hash_one((&extent.block.key, extent.block.position)), (row, extent.clone()));
+        if self.random.len() > self.sampled_blocks {
+            self.random.pop_last();
+        }
+    }
 }
 
 /// The sizes of the listed objects. Keys are hashed, so that a million objects take 16 MB.
@@ -44,11 +114,15 @@ impl Inventory {
 }
 
 impl Archive {
-    /// Compares a restore point and its manifests with a listing. It downloads no records.
+    /// Compares a restore point and its manifests with a listing, and reads the blocks of `suspects` and a few others.
     ///
     /// # Errors
     /// Also if the key of some records is not available.
-    pub fn audit<'a>(&'a self, key: &'a PointKey) -> BoxFuture<'a, Result<Damage, ArchiveError>> {
+    pub fn audit<'a>(
+        &'a self,
+        key: &'a PointKey,
+        suspects: &'a [Suspect],
+    ) -> BoxFuture<'a, Result<Damage, ArchiveError>> {
         Box::pin(async move {
             let read = async {
                 let point = self.point(&key.to_string()).await?;
@@ -56,30 +130,72 @@ impl Archive {
                 self.metadata(&point).await.map(|_| (point, rows))
             };
             let (point, rows) = match read.await {
-                Err(error) if error.is_damage() => {
-                    return Ok(Damage { shared: Some(error.to_string()), ..Default::default() });
+                Err(
+                    ref error @ (ArchiveError::Missing { key: ref object }
+                    | ArchiveError::Corrupt { key: ref object, .. }),
+                ) => {
+                    let since_point = shared_point_number(object);
+                    return Ok(Damage { shared: Some(error.to_string()), since_point, ..Default::default() });
                 }
                 read => read?,
             };
-            self.audit_rows(&key.generation, &point.ancestors, &rows).await
+            self.audit_rows(&key.generation, &point.ancestors, &rows, Sample::new(suspects, SAMPLED_BLOCKS)).await
         })
     }
 
-    /// Like [`Archive::audit`], for any partitions of a generation.
-    pub async fn audit_rows(
+    /// Returns the keys of the slices that the bucket lacks of any partitions of a generation, up to a limit.
+    pub async fn missing_keys(
         &self,
         generation: &str,
         ancestors: &[String],
         rows: &[PartitionPoint],
+    ) -> Result<BTreeSet<String>, ArchiveError> {
+        Ok(self.audit_rows(generation, ancestors, rows, Sample::new(&[], 0)).await?.missing_keys)
+    }
+
+    async fn audit_rows<'a>(
+        &self,
+        generation: &str,
+        ancestors: &[String],
+        rows: &'a [PartitionPoint],
+        mut sample: Sample<'a>,
     ) -> Result<Damage, ArchiveError> {
         let ancestors = if rows.iter().any(|row| row.backup.is_tiered) { ancestors } else { &[] };
         let (inventory, mut damage) = (self.inventory(generation, ancestors).await?, Damage::default());
-        let lost_tail =
-            rows.iter().flat_map(|row| &row.tail).find(|extent| !extent.fits(inventory.size_bytes(&extent.block.key)));
-        damage.shared = lost_tail.map(|extent| format!("object {} is missing or has the wrong size", extent.block.key));
         for row in rows {
-            if !self.with_empty_cache().has_slices(row, &inventory, &mut damage.missing_keys).await? {
-                damage.partitions.push((row.partition, row.backup.revision));
+            let mut unknown_key = Ok(());
+            let mut visit = |extent: &Extent| {
+                let (key, size_bytes) = (&extent.block.key, inventory.size_bytes(&extent.block.key));
+                if size_bytes.is_none() && damage.missing_keys.len() < MISSING_KEYS_MAX {
+                    damage.missing_keys.insert(key.clone());
+                }
+                if let Some(Err(error)) = extent.encryption_key.map(|id| self.keys().secret(key, id)) {
+                    unknown_key = Err(error);
+                }
+                // A lost manifest matters only through the records that are lost with it.
+                match extent.level {
+                    0 if extent.fits(size_bytes) => sample.offer(row, extent),
+                    0 => damage.add_extent(generation, row, extent, "is missing or has the wrong size"),
+                    _ => {}
+                }
+                extent.level > 0
+            };
+            for extent in &row.tail {
+                visit(extent);
+            }
+            ExtentCursor::new(&self.with_empty_cache(), &row.backup, &(row.start_offset..row.end_offset))
+                .find(visit)
+                .await?;
+            unknown_key?;
+        }
+        let blocks: Vec<_> = sample.suspected.into_iter().chain(sample.random.into_values()).collect();
+        for (row, extent) in blocks {
+            match self.records(&extent).await {
+                Err(error) if error.is_damage() => {
+                    damage.add_extent(generation, row, &extent, "is corrupt");
+                    damage.corrupt.push(Suspect { partition: row.partition, offset: extent.offsets.start });
+                }
+                read => drop(read?),
             }
         }
         Ok(damage)
@@ -108,28 +224,5 @@ impl Archive {
         }
         inventory.sizes.order();
         Ok(inventory)
-    }
-
-    async fn has_slices(
-        &self,
-        row: &PartitionPoint,
-        inventory: &Inventory,
-        missing_keys: &mut BTreeSet<String>,
-    ) -> Result<bool, ArchiveError> {
-        let (mut is_complete, mut unknown_key) = (true, Ok(()));
-        let visit = |extent: &Extent| {
-            let (key, size_bytes) = (&extent.block.key, inventory.size_bytes(&extent.block.key));
-            if size_bytes.is_none() && missing_keys.len() < MISSING_KEYS_MAX {
-                missing_keys.insert(key.clone());
-            }
-            if let Some(Err(error)) = extent.encryption_key.map(|id| self.keys().secret(key, id)) {
-                unknown_key = Err(error);
-            }
-            // A lost manifest matters only through the records that are lost with it.
-            is_complete &= extent.level > 0 || extent.fits(size_bytes);
-            extent.level > 0
-        };
-        ExtentCursor::new(self, &row.backup, &(row.start_offset..row.end_offset)).find(visit).await?;
-        unknown_key.map(|()| is_complete)
     }
 }

@@ -6,6 +6,8 @@
 //! | `points/GENERATION/NUMBER-TIME` | A restore point, followed by `-partial` if it lacks partitions |
 //! | `shared/GENERATION/NUMBER-RANDOM` | Tails, or the metadata and partition table of a point |
 //! | `shared/GENERATION/NUMBER-restore-SOURCE` | Says until the next point that a topic is being restored from generation `SOURCE` |
+//! | `shared/GENERATION/NUMBER-damaged-since-FIRST` | Says that the points from `FIRST` to `NUMBER` were found damaged |
+//! | `shared/GENERATION/0000000001-history-STATE` | Says that the points before the generation are `lost`, or `given-up` |
 //! | `slices/GENERATION/TOPIC_ID/PARTITION/REVISION-START-END-NUMBER-RANDOM` | A slice, or only a manifest if `START` is `END` |
 //!
 //! `NUMBER` is that of the last restore point that had begun. A key is never reused for other content, and it says

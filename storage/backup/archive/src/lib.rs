@@ -12,6 +12,7 @@ mod catalog;
 mod encryption;
 mod error;
 mod extent;
+mod findings;
 mod generation;
 mod generation_deletion;
 mod key_id;
@@ -31,12 +32,13 @@ mod time;
 mod verification;
 mod windows;
 
-pub use audit::Damage;
+pub use audit::{Damage, Suspect};
 pub use block::{Document, ObjectWriter};
 pub use catalog::Catalog;
 pub use encryption::KeyRing;
 pub use error::ArchiveError;
 pub use extent::Extent;
+pub use findings::{DamagedPoints, History};
 pub use generation::{Generation, Origin};
 pub use key_id::KeyId;
 pub use keys::{
@@ -51,4 +53,4 @@ pub use selection::restore_settings;
 pub use store::Archive;
 pub use sweep::Expiry;
 pub use time::{LATEST, format_time, parse_time};
-pub use verification::{DamagedRecords, Verification};
+pub use verification::{DamagedRecords, Verification, damage_report};

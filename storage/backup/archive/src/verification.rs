@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use protocol::messages::backup::{BackupRequest, DamagedOffset};
 use protocol::records::batches;
 
+use crate::audit::Suspect;
 use crate::error::ArchiveError;
 use crate::key_id::KeyId;
 use crate::keys::PointKey;
@@ -25,11 +27,27 @@ pub struct Verification {
     pub records: i64,
     pub topic_count: usize,
     pub damaged_blocks: usize,
+    /// Some of the damaged blocks, for the cluster to confirm and repair. One per partition is enough for that.
+    pub suspects: Vec<Suspect>,
     pub excluded_topics: BTreeSet<String>,
     /// The partitions that were unavailable when the point was taken.
     pub lacks: Option<String>,
     /// `None` stands for objects that are not encrypted.
     pub keys: BTreeSet<Option<KeyId>>,
+}
+
+/// The request that tells a cluster what a verification of `point` has found.
+pub fn damage_report(point: &PointKey, suspects: &[Suspect]) -> BackupRequest {
+    let offset = |Suspect { partition, offset }: &Suspect| DamagedOffset {
+        topic_id: partition.topic_id,
+        partition: partition.partition,
+        offset: *offset,
+    };
+    BackupRequest {
+        damaged_point: point.to_string(),
+        damaged_offsets: suspects.iter().map(offset).collect(),
+        ..Default::default()
+    }
 }
 
 /// Records that are missing or corrupt.
@@ -75,6 +93,10 @@ impl Archive {
                     Err(error) => return Err(error),
                 };
                 found.damaged_blocks += usize::from(problem.is_some());
+                let is_known = found.suspects.last().is_some_and(|last| last.partition == partition.partition);
+                if problem.is_some() && !is_known && found.suspects.len() < Suspect::COUNT_MAX {
+                    found.suspects.push(Suspect { partition: partition.partition, offset: offsets.start });
+                }
                 let partition = partition.partition.partition;
                 on_block(&found, problem.map(|problem| DamagedRecords { topic, partition, offsets, problem }));
             }

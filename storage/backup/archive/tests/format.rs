@@ -170,7 +170,7 @@ async fn sweeps_keep_what_retained_points_need_and_finally_nothing_else() {
                     for key in &points {
                         let rows = archive.partitions(&archive.point(&key.to_string()).await.unwrap()).await.unwrap();
                         writer.check(&rows[0]).await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
-                        assert_eq!(archive.audit(key).await.unwrap(), Damage::default());
+                        assert_eq!(archive.audit(key, &[]).await.unwrap(), Damage::default());
                     }
                     writer.check(&writer.row()).await.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
                 }
@@ -202,9 +202,9 @@ async fn a_repeated_upload_does_not_hide_another_missing_slice() {
         let repeated = keys[(missing + 5) % 12].replace(&Uuid::ZERO.to_string(), &Uuid([7; 16]).to_string());
         bucket.put(&repeated, vec!["abandoned".into()]).await.unwrap();
         let point = archive.catalog().await.unwrap().newest().unwrap().clone();
-        assert_eq!(archive.audit(&point).await.unwrap(), Damage::default());
+        assert_eq!(archive.audit(&point, &[]).await.unwrap(), Damage::default());
         bucket.delete(vec![keys[missing].clone()]).await.unwrap();
-        assert_eq!(archive.audit(&point).await.unwrap().partitions, [(writer.partition, 0)], "{missing}");
+        assert_eq!(archive.audit(&point, &[]).await.unwrap().partitions, [(writer.partition, 0)], "{missing}");
     }
 }
 
@@ -222,7 +222,7 @@ async fn a_lost_or_resized_object_is_noticed_and_costs_only_its_own_records() {
         let intact = bucket.get(key, 0..1 << 20).await.unwrap();
         for resized in [vec![intact.slice(..intact.len() - 1)], vec![intact.clone(), "x".into()]] {
             bucket.put(key, resized).await.unwrap();
-            assert_eq!(archive.audit(&point).await.unwrap().partitions, [(writer.partition, 0)], "{key}");
+            assert_eq!(archive.audit(&point, &[]).await.unwrap().partitions, [(writer.partition, 0)], "{key}");
             let mut cursor = ExtentCursor::new(archive, &writer.backup, &(first..first + 1));
             assert!(!archive.is_intact(&cursor.find(|_| true).await.unwrap().unwrap(), false).await.unwrap());
         }
@@ -247,10 +247,10 @@ async fn an_audit_notices_a_lost_manifest_that_is_still_cached() {
     writer.backup.manifest = Some(stored.clone());
     let point = writer.take_point().await;
     writer.archive.manifest(&stored).await.unwrap();
-    assert_eq!(writer.archive.audit(&point).await.unwrap().partitions, []);
+    assert_eq!(writer.archive.audit(&point, &[]).await.unwrap().partitions, []);
 
     writer.archive.bucket().delete(vec![stored.key]).await.unwrap();
-    assert_eq!(writer.archive.audit(&point).await.unwrap().partitions, [(partition, 0)]);
+    assert_eq!(writer.archive.audit(&point, &[]).await.unwrap().partitions, [(partition, 0)]);
 }
 
 #[tokio::test]

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use archive::format_time;
+use archive::{PointKey, Suspect, damage_report, format_time};
 use clap::Args;
 use client::health::backup_summary::{INCOMPLETE_POINT, PARTIAL_POINT, UNCHECKED_TIERED_STORAGE};
-use client::{ClientError, Cluster, Connection, Retries, StartOffset, TopicMetadata, TopicPartition, list_offsets};
+use client::{
+    ClientError, Cluster, Connection, Retries, StartOffset, Target, TopicMetadata, TopicPartition, list_offsets,
+};
 use protocol::ErrorCode;
 use protocol::messages::backup::{BackupProblem, BackupRequest, BackupResponse};
 use tokio::time::sleep;
+use toolkit::CLIENT_ID;
 use toolkit::admin::configs::topic_overrides;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{OutputArgs, print_result};
@@ -22,7 +25,7 @@ const HOLD_KEY: &str = "ottla.retention.hold.until";
 
 #[derive(Debug, Args)]
 pub(crate) struct NowArgs {
-    /// Upload all logs again, for example after objects were lost; of tiered topics, only what the bucket lacks
+    /// Upload all logs again, and accept that earlier restore points are lost; of tiered topics, only what the bucket lacks
     #[arg(long)]
     full: bool,
     #[command(flatten)]
@@ -74,9 +77,23 @@ pub(super) async fn enabled_status(cluster: &Cluster) -> Result<BackupResponse, 
 }
 
 async fn send(connection: &Connection, request: &BackupRequest) -> Result<BackupResponse, ClientError> {
-    let mut response = connection.send_version(request, 0).await?;
+    // The previous release closes the connection on version 1.
+    let mut response = connection.send_version(request, i16::from(!request.damaged_point.is_empty())).await?;
     ClientError::check("the backup", response.error_code, response.error_message.take())?;
     Ok(response)
+}
+
+/// Has the cluster that writes `point` confirm its damage, mark it, and upload the records again. Says whether it did.
+pub(super) async fn report_damage(target: &Target, point: &PointKey, suspects: &[Suspect]) {
+    let report = async {
+        let cluster = target.connect(CLIENT_ID).await?;
+        enabled_status(&cluster).await?;
+        Ok::<_, Failure>(send(&*cluster.any().await?, &damage_report(point, suspects)).await?)
+    };
+    match report.await {
+        Ok(_) => eprintln!("the cluster has audited the backup, and uploads again what its replicas have"),
+        Err(failure) => eprintln!("no cluster has been told of the damage: {failure}"),
+    }
 }
 
 pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
@@ -104,7 +121,10 @@ pub(super) async fn now(cluster: &Cluster, args: &NowArgs) -> Outcome {
         UNCHECKED_TIERED_STORAGE => args.full,
         _ => false,
     };
-    if let Some(BackupProblem { summary, detail, .. }) = problems.iter().chain(partial).find(is_lacking) {
+    // The cause comes before its effect, whose remedy is this command.
+    let lacking = problems.iter().chain(partial).filter(is_lacking);
+    if let Some(BackupProblem { summary, detail, .. }) = lacking.min_by_key(|it| it.summary != UNCHECKED_TIERED_STORAGE)
+    {
         return Err(Failure::Input(format!("{summary}\n  {detail}")));
     }
     eprintln!("created a restore point in generation {}", after.generation);

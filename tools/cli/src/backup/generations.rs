@@ -24,6 +24,8 @@ struct ListedPoint<'a> {
     generation: &'a str,
     /// Whether the point lacks partitions that were unavailable.
     partial: bool,
+    /// Whether an audit or a verification has found it damaged.
+    damaged: bool,
 }
 
 pub(super) async fn list(archive: &Archive, output: OutputArgs) -> Outcome {
@@ -70,14 +72,24 @@ pub(super) async fn list(archive: &Archive, output: OutputArgs) -> Outcome {
 
 pub(super) async fn list_points(archive: &Archive, output: OutputArgs) -> Outcome {
     let catalog = archive.catalog().await?;
-    let points = catalog.generations.values().flatten();
-    let listed: Vec<_> = points
-        .map(|key| ListedPoint { time: format_time(key.time_ms), generation: &key.generation, partial: key.is_partial })
-        .collect();
+    let mut listed = Vec::new();
+    for (generation, points) in &catalog.generations {
+        let damaged = archive.damaged_points(generation).await?;
+        listed.extend(points.iter().map(|key| ListedPoint {
+            time: format_time(key.time_ms),
+            generation,
+            partial: key.is_partial,
+            damaged: damaged.contains(key.number),
+        }));
+    }
     print_as(output, &listed, |listed| {
         let mut table = Table::new(&["TIME", "GENERATION", "STATE"]);
         for point in listed {
-            let state = if point.partial { "partial" } else { "complete" };
+            let state = match point {
+                ListedPoint { damaged: true, .. } => "damaged",
+                ListedPoint { partial: true, .. } => "partial",
+                _ => "complete",
+            };
             table.row([point.time.clone(), point.generation.to_owned(), state.to_owned()]);
         }
         table.to_string()

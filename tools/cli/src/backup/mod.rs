@@ -126,7 +126,7 @@ pub(crate) async fn run(target: &Target, command: &BackupCommand) -> Outcome {
         BackupCommand::Verify { at, generation, bucket, output } => {
             let (archive, own) = bucket.open(target).await?;
             let generation = generation.clone().or(own.filter(|_| *at == archive::LATEST));
-            verify::run(&archive, archive.catalog().await?.select(*at, generation.as_deref())?, *output).await
+            verify::run(target, &archive, archive.catalog().await?.select(*at, generation.as_deref())?, *output).await
         }
         BackupCommand::Delete { args, bucket } => {
             let (archive, own) = bucket.open(target).await?;

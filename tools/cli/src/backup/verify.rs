@@ -1,14 +1,16 @@
 //! `ottla backup verify`.
 
 use archive::{Archive, DamagedRecords, PointKey, Verification, format_time};
+use client::Target;
 use client::health::size;
 use serde_json::json;
 use toolkit::error::{Failure, Outcome};
 use toolkit::terminal_output::{Format, OutputArgs, print_line, print_result};
 
+use super::cluster_requests;
 use super::progress::Progress;
 
-pub(super) async fn run(archive: &Archive, key: &PointKey, output: OutputArgs) -> Outcome {
+pub(super) async fn run(target: &Target, archive: &Archive, key: &PointKey, output: OutputArgs) -> Outcome {
     let (mut progress, mut damage) = (None, Vec::new());
     let on_block = |found: &Verification, damaged: Option<DamagedRecords<'_>>| {
         let start = || Progress::new(format!("of about {} verified", size(found.total_bytes)));
@@ -24,6 +26,11 @@ pub(super) async fn run(archive: &Archive, key: &PointKey, output: OutputArgs) -
         }
     };
     let found = archive.verify(key, on_block).await;
+    match &found {
+        Ok(found) if found.damaged_blocks > 0 => cluster_requests::report_damage(target, key, &found.suspects).await,
+        Err(error) if error.is_damage() => cluster_requests::report_damage(target, key, &[]).await,
+        _ => {}
+    }
     let found = found.map_err(|error| Failure::Input(format!("the verification is incomplete: {error}")))?;
     found.excluded_topics.iter().for_each(|topic| eprintln!("topic {topic} is excluded from the backup"));
     let result = json!({
