@@ -18,6 +18,11 @@ use super::{ListenerState, cors};
 
 /// The Basic authentication challenge, which browsers, curl and Prometheus all support.
 const CHALLENGE: &str = "Basic realm=\"Ottla\", charset=\"UTF-8\"";
+const NEEDS_TLS: HttpRejection = HttpRejection {
+    status: 403,
+    reason: "use https:// on this port, because Kafka clients use TLS too; behind a proxy that ends TLS, give \
+             ottla.http.listener and ottla.registry.listener http:// addresses",
+};
 
 impl ListenerState {
     /// Whether `name` is a configured name of this broker.
@@ -50,6 +55,10 @@ impl Exchange {
         self.check_guard(head, policy, is_local).map_err(|rejection| self.reject(rejection))?;
         if policy.requirement == AuthRequirement::Public {
             return Ok(self.client.clone());
+        }
+        // No challenge is sent, so a browser asks for no password.
+        if shared.config.also_serves_clear_text && !self.is_encrypted && !is_local {
+            return Err(self.reject(NEEDS_TLS));
         }
         let reachability = if is_local { RequestSource::Loopback } else { RequestSource::Network };
         let client = HttpClient { principal: self.authenticate(head, reachability).await?, peer: self.client.peer };

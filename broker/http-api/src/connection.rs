@@ -44,13 +44,20 @@ const USE_TLS_RESPONSE: &[u8] =
 pub(super) async fn serve(shared: Arc<ListenerState>, slot: Arc<Slot>, socket: TcpStream, peer: SocketAddr) {
     // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = socket.set_nodelay(true);
-    let Some(certificates) = &shared.certificates else {
-        // hyper allocates its buffers up front, so wait until the client has sent something.
-        if socket.readable().await.is_ok() {
-            serve_requests(shared, slot, Box::new(socket), HttpClient { principal: Principal::anonymous(), peer })
-                .await;
-        }
+    // hyper allocates its buffers up front, so wait until the client has sent something.
+    let mut first = [0];
+    if socket.peek(&mut first).await.is_err() {
         return;
+    }
+    // An HTTP method starts with a capital letter, and a TLS record never does.
+    let is_clear_text = first[0].is_ascii_uppercase();
+    let certificates = match &shared.certificates {
+        Some(certificates) if !is_clear_text => certificates,
+        Some(_) if !shared.config.also_serves_clear_text => return refuse_clear_text(&slot, socket).await,
+        _ => {
+            let client = HttpClient { principal: Principal::anonymous(), peer };
+            return serve_requests(Exchange { shared, slot, client, is_encrypted: false }, Box::new(socket)).await;
+        }
     };
     // Boxed, since the TLS state would otherwise enlarge the task of every plain connection.
     let authenticated = match Box::pin(handshake(certificates, &slot, socket)).await {
@@ -65,7 +72,13 @@ pub(super) async fn serve(shared: Arc<ListenerState>, slot: Arc<Slot>, socket: T
         },
     };
     match authenticated {
-        Ok((stream, principal)) => serve_requests(shared, slot, stream, HttpClient { principal, peer }).await,
+        Ok((stream, principal)) => {
+            serve_requests(
+                Exchange { shared, slot, client: HttpClient { principal, peer }, is_encrypted: true },
+                stream,
+            )
+            .await
+        }
         Err(reason) => match shared.authenticator() {
             Some(authenticator) => drop(authenticator.reject(peer, &reason)),
             None => info!(client = %peer, listener = shared.config.listener.name, "failed authentication: {reason}"),
@@ -73,19 +86,17 @@ pub(super) async fn serve(shared: Arc<ListenerState>, slot: Arc<Slot>, socket: T
     }
 }
 
+async fn refuse_clear_text(slot: &Slot, mut socket: TcpStream) {
+    if socket.write_all(USE_TLS_RESPONSE).await.is_ok() && socket.shutdown().await.is_ok() {
+        discard_input(slot, &mut socket).await;
+    }
+}
+
 async fn handshake(
     certificates: &ListenerCertificates,
     slot: &Arc<Slot>,
-    mut socket: TcpStream,
+    socket: TcpStream,
 ) -> io::Result<Box<TlsStream<TcpStream>>> {
-    let mut first = [0];
-    socket.peek(&mut first).await?;
-    if first[0].is_ascii_uppercase() {
-        socket.write_all(USE_TLS_RESPONSE).await?;
-        socket.shutdown().await?;
-        discard_input(slot, &mut socket).await;
-        return Err(io::ErrorKind::InvalidData.into());
-    }
     let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let config = certificates.tls().config_for(&started.client_hello());
     // `into_stream_with` computes the TLS handshake signature, which is CPU-intensive, so `run_limited` limits how many
@@ -101,10 +112,10 @@ async fn handshake(
     finish.await.map_err(io::Error::other)?.map(Box::new)
 }
 
-async fn serve_requests(shared: Arc<ListenerState>, slot: Arc<Slot>, stream: Box<dyn Stream>, client: HttpClient) {
-    let framing = Arc::<Mutex<FramingCheck>>::default();
+async fn serve_requests(exchange: Exchange, stream: Box<dyn Stream>) {
+    let (framing, slot) = (Arc::<Mutex<FramingCheck>>::default(), Arc::clone(&exchange.slot));
     let transport = Transport::new(stream, Arc::clone(&slot), Arc::clone(&framing));
-    let service = Service { exchange: Exchange { shared, slot: Arc::clone(&slot), client }, framing };
+    let service = Service { exchange, framing };
     let mut builder = http1::Builder::new();
     // Disable hyper's own timeout, because `Slot`, the listener's entry for this connection, enforces all timeouts.
     builder.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES).max_header_size(HEAD_MAX_BYTES);

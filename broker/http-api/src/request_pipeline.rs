@@ -42,6 +42,7 @@ pub(super) struct Exchange {
     pub(super) slot: Arc<Slot>,
     /// The peer's address, and the principal of its TLS client certificate if it presented one.
     pub(super) client: HttpClient,
+    pub(super) is_encrypted: bool,
 }
 
 impl Exchange {

@@ -25,6 +25,8 @@ pub struct HttpListener {
     /// Whether the listener was configured explicitly. If so, the broker must not start without it.
     pub is_explicit: bool,
     authn_level: HttpAuthnLevel,
+    /// Whether this TLS listener also serves plain HTTP, for probes and for logins from this machine.
+    pub also_serves_clear_text: bool,
     /// Whether any Kafka listener authenticates its clients, by SASL or by certificate.
     pub has_authenticated_kafka_clients: bool,
     /// Extra host names under which browsers may address this listener, besides the advertised ones.
@@ -66,6 +68,7 @@ impl HttpListener {
             listener,
             is_explicit,
             authn_level: HttpAuthnLevel::Disabled,
+            also_serves_clear_text: false,
             has_authenticated_kafka_clients: false,
             hosts: Vec::new(),
             cors: CorsConfig::default(),
@@ -103,9 +106,8 @@ impl UnresolvedHttpListener {
         let UnresolvedHttpListener { mut listener, address, authn_level } = self;
         let mut mtls_listeners: Vec<&Listener> =
             kafka.iter().filter(|candidate| resolver.uses_client_certificates(candidate)).collect();
-        let authenticates =
-            |candidate: &Listener| candidate.security.sasl.is_some() || mtls_listeners.contains(&candidate);
-        listener.has_authenticated_kafka_clients = kafka.iter().any(authenticates);
+        listener.has_authenticated_kafka_clients =
+            kafka.iter().any(|candidate| resolver.authenticates_clients(candidate));
         let default_level =
             if listener.has_authenticated_kafka_clients { HttpAuthnLevel::Pages } else { HttpAuthnLevel::Disabled };
         listener.authn_level = authn_level.unwrap_or(default_level);
@@ -117,7 +119,12 @@ impl UnresolvedHttpListener {
             listener.cors = CorsConfig::read(resolver.layers);
             listener.hosts.extend(resolver.layers.list("ottla.registry.hosts"));
         }
-        if address.has_tls {
+        // A password that Kafka clients protect must not cross the network in clear text, unless `http://` asks for that.
+        listener.also_serves_clear_text = address.has_tls.is_none()
+            && security.sasl.is_some()
+            && !listener.listener.is_loopback_only()
+            && kafka.iter().any(|candidate| candidate.security.tls.is_some());
+        if address.has_tls.unwrap_or(listener.also_serves_clear_text) {
             // The CA of a loopback-only Kafka listener must not authenticate remote clients. So if any mTLS listener is
             // reachable remotely, inherit settings only from the reachable ones.
             let is_reachable = |candidate: &&Listener| !candidate.is_loopback_only();
@@ -176,6 +183,10 @@ impl UnresolvedHttpListener {
 }
 
 impl SecurityResolver<'_> {
+    pub(super) fn authenticates_clients(&self, listener: &Listener) -> bool {
+        listener.security.sasl.is_some() || self.uses_client_certificates(listener)
+    }
+
     /// Whether the listener authenticates clients by certificate.
     fn uses_client_certificates(&self, listener: &Listener) -> bool {
         let client_auth = ListenerSettings::new(self.layers, &listener.name).get(CLIENT_AUTH_KEY);
@@ -215,19 +226,19 @@ mod tests {
     }
 
     #[test]
-    fn cleartext_http_passwords_with_tls_clients_warn_with_a_remedy() {
-        let warnings = |settings: &[&str]| {
-            let (_, mut warnings) = load(&[settings, &["ottla.users=a:b"]].concat());
-            warnings.retain(|warning| warning.contains("clear text"));
-            warnings
+    fn remote_logins_use_tls_if_kafka_clients_do_unless_the_address_has_a_scheme() {
+        let modes = |settings: &[&str]| {
+            let (config, _) = load(&[settings, &["ottla.users=a:b"]].concat());
+            let mode = |http: &super::HttpListener| (http.listener.security.tls.is_some(), http.also_serves_clear_text);
+            config.http_listeners().map(mode).collect::<Vec<_>>()
         };
-        let exposed = warnings(&["listeners=SASL_SSL://:9092"]);
-        assert_eq!(exposed.len(), 2, "{exposed:?}");
-        assert!(exposed[0].contains("ottla.http.listener=https://:8080"), "{exposed:?}");
-        assert!(exposed[1].contains("ottla.registry.listener=https://:8081"), "{exposed:?}");
-        let remedies = ["ottla.http.listener=https://:8080", "ottla.registry.listener=localhost:8081"];
-        assert_eq!(warnings(&["listeners=SASL_SSL://:9092", remedies[0], remedies[1]]), [""; 0]);
-        assert_eq!(warnings(&["listeners=SASL_SSL://127.0.0.1:9092"]), [""; 0]);
+        let (both, only_tls, only_clear) = ((true, true), (true, false), (false, false));
+        assert_eq!(modes(&["listeners=SASL_SSL://:9092", "ottla.http.listener=:80"]), [both, both]);
+        let schemes = ["ottla.http.listener=https://:8080", "ottla.registry.listener=http://:8081"];
+        assert_eq!(modes(&["listeners=SASL_SSL://:9092", schemes[0], schemes[1]]), [only_tls, only_clear]);
+        assert_eq!(modes(&["listeners=SASL_SSL://127.0.0.1:9092"]), [only_clear; 2]);
+        let without_tls = BrokerConfig::for_tests(&["listeners=SASL_PLAINTEXT://:9092", "ottla.users=a:b"]);
+        assert!(without_tls.http_listeners().all(|http| http.listener.security.tls.is_none()));
     }
 
     #[test]

@@ -52,7 +52,8 @@ pub struct HttpAddress {
     pub host: String,
     /// 0 for any free port.
     pub port: u16,
-    pub has_tls: bool,
+    /// `None` if the address has no scheme.
+    pub has_tls: Option<bool>,
 }
 
 impl HttpAuthnLevel {
@@ -66,7 +67,7 @@ impl HttpAddress {
     /// Returns `default_port` on the Kafka listener's host, or port 0 if that listener uses port 0.
     pub(crate) fn default_for(kafka: &Listener, default_port: u16) -> HttpAddress {
         let port = if kafka.port == 0 { 0 } else { default_port };
-        HttpAddress { host: kafka.host.clone(), port, has_tls: false }
+        HttpAddress { host: kafka.host.clone(), port, has_tls: None }
     }
 
     /// Parses `host:port`, `:port` or `port`, optionally prefixed with `http://` or `https://`. An empty value or
@@ -79,11 +80,12 @@ impl HttpAddress {
         if text.is_empty() || text.eq_ignore_ascii_case("none") {
             return Ok(None);
         }
-        let (scheme, address) = text.split_once("://").unwrap_or(("http", text));
-        let has_tls = scheme.eq_ignore_ascii_case("https");
-        if !has_tls && !scheme.eq_ignore_ascii_case("http") {
-            return Err(format!("{text} has an unsupported scheme; use http:// or https://"));
-        }
+        let (has_tls, address) = match text.split_once("://") {
+            None => (None, text),
+            Some((scheme, address)) if scheme.eq_ignore_ascii_case("http") => (Some(false), address),
+            Some((scheme, address)) if scheme.eq_ignore_ascii_case("https") => (Some(true), address),
+            Some(_) => return Err(format!("{text} has an unsupported scheme; use http:// or https://")),
+        };
         let address = address.strip_suffix('/').unwrap_or(address);
         let host_and_port = match address.parse() {
             Ok(port) => Ok((String::new(), port)),
@@ -108,18 +110,18 @@ mod tests {
     use super::*;
     use crate::security::http_listener::HttpListener;
 
-    fn parsed(text: &str) -> Option<(String, u16, bool)> {
+    fn parsed(text: &str) -> Option<(String, u16, Option<bool>)> {
         HttpAddress::parse(text).unwrap().map(|address| (address.host, address.port, address.has_tls))
     }
 
     #[test]
     fn parses_common_address_forms() {
-        assert_eq!(parsed("0.0.0.0:8080"), Some(("0.0.0.0".into(), 8080, false)));
-        assert_eq!(parsed(":9308"), Some((String::new(), 9308, false)));
-        assert_eq!(parsed("9308"), Some((String::new(), 9308, false)));
-        assert_eq!(parsed("http://[::1]:0"), Some(("::1".into(), 0, false)));
-        assert_eq!(parsed("HTTPS://localhost:8443/"), Some(("localhost".into(), 8443, true)));
-        assert_eq!(parsed("::1:8080"), Some(("::1".into(), 8080, false)));
+        assert_eq!(parsed("0.0.0.0:8080"), Some(("0.0.0.0".into(), 8080, None)));
+        assert_eq!(parsed(":9308"), Some((String::new(), 9308, None)));
+        assert_eq!(parsed("9308"), Some((String::new(), 9308, None)));
+        assert_eq!(parsed("http://[::1]:0"), Some(("::1".into(), 0, Some(false))));
+        assert_eq!(parsed("HTTPS://localhost:8443/"), Some(("localhost".into(), 8443, Some(true))));
+        assert_eq!(parsed("::1:8080"), Some(("::1".into(), 8080, None)));
         assert_eq!((parsed(""), parsed(" none ")), (None, None));
         assert!(HttpAddress::parse("fe80::1").unwrap_err().contains("needs brackets and a port"));
         for wrong in ["localhost", "a b:1", "host:70000", "[::1:80", "host:", "ssl://host:1"] {

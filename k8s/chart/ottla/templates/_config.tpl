@@ -41,7 +41,9 @@ listener.security.protocol.map={{ join "," $protocols }}
 log.dirs=/var/lib/kafka/data
 ottla.http.listener=:{{ int .Values.http.containerPort }}
 {{- if .pool.hasBrokers }}
-ottla.registry.listener=:{{ int .Values.registry.containerPort }}
+{{- /* Workers that reach the brokers without TLS have no CA for the registry either. */}}
+{{- $isClearText := and .Values.kafkaConnect.enabled (include "ottla.hasTls" .) (eq (include "ottla.protocol" (dict "root" . "name" "client")) "SASL_PLAINTEXT") }}
+ottla.registry.listener={{ if $isClearText }}http://{{ end }}:{{ int .Values.registry.containerPort }}
 {{- if .Values.kafkaConnect.enabled }}
 ottla.connect.urls=http://{{ include "ottla.connectName" . }}:8083
 {{- end }}

@@ -13,10 +13,27 @@ app.kubernetes.io/component: connect
 {{ .Values.kafkaConnect.user | default (first .Values.sasl.client.users) }}
 {{- end }}
 
+{{/* Non-empty if the workers log in to the registry over HTTPS. The brokers require that wherever a listener has TLS. */}}
+{{- define "ottla.connectUsesHttps" -}}
+{{- $protocol := include "ottla.protocol" (dict "root" . "name" "client") -}}
+{{- $isClearText := hasPrefix "http://" (toString (get .Values.config "ottla.registry.listener")) -}}
+{{- if and (eq $protocol "SASL_SSL") (not $isClearText) }}yes{{ end -}}
+{{- end }}
+
 {{/* The worker settings that are not secret. A replication factor of -1 follows the cluster's default as it grows. */}}
 {{- define "ottla.connectProperties" -}}
 {{- $name := include "ottla.connectName" . -}}
 {{- $registry := printf "http://%s-schema-registry:8081" (include "ottla.fullname" .) -}}
+{{- if include "ottla.connectUsesHttps" . -}}
+  {{- /* Every certificate has the pods' names, but not always that of the Service. */ -}}
+  {{- $urls := list -}}
+  {{- $pool := trimSuffix "-0" (include "ottla.firstBrokerPod" .) -}}
+  {{- range $ordinal := until (ternary 2 1 (ne (include "ottla.isMultiNode" .) "")) -}}
+    {{- $host := include "ottla.podHost" (dict "root" $ "pod" (printf "%s-%d" $pool $ordinal)) -}}
+    {{- $urls = append $urls (printf "https://%s:%d" $host (int $.Values.registry.containerPort)) -}}
+  {{- end -}}
+  {{- $registry = join "," $urls -}}
+{{- end -}}
 {{- $settings := dict "bootstrap.servers" (printf "%s:%d" (include "ottla.fullname" .) (int .Values.service.ports.client))
   "group.id" $name "listeners" "http://:8083" -}}
 {{- range $store, $suffix := dict "config" "configs" "offset" "offsets" "status" "status" -}}
@@ -60,12 +77,13 @@ for side in key value; do
 done
 {{- end }}
 {{- if regexMatch "SSL" $protocol }}
+trust() { say_all "$1" "$2"; for side in key value; do say "$side.converter.schema.registry.$1" "$2"; done; }
 if [ -f /etc/ottla/ca/kafka.truststore.jks ]; then
-  say_all ssl.truststore.location /etc/ottla/ca/kafka.truststore.jks
-  if [ -n "$TRUSTSTORE_PASSWORD" ]; then say_all ssl.truststore.password "$TRUSTSTORE_PASSWORD"; fi
+  trust ssl.truststore.location /etc/ottla/ca/kafka.truststore.jks
+  if [ -n "$TRUSTSTORE_PASSWORD" ]; then trust ssl.truststore.password "$TRUSTSTORE_PASSWORD"; fi
 else
-  say_all ssl.truststore.type PEM
-  say_all ssl.truststore.location /etc/ottla/ca/ca.crt
+  trust ssl.truststore.type PEM
+  trust ssl.truststore.location /etc/ottla/ca/ca.crt
 fi
 {{- end }}
 {{- if .Values.kafkaConnect.certificateSecret }}

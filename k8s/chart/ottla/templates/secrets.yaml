@@ -61,7 +61,7 @@ data:
 {{- $old := get (lookup "v1" "Secret" $namespace $secret) "data" | default dict }}
 {{- if not (get $old "tls.crt") }}
 {{- $names := list "localhost" }}
-{{- range $service := list $name (include "ottla.bootstrap" .) (printf "*.%s" (include "ottla.headless" .)) | uniq }}
+{{- range $service := list $name (include "ottla.bootstrap" .) (printf "%s-schema-registry" $name) (printf "*.%s" (include "ottla.headless" .)) | uniq }}
 {{- $names = concat $names (list $service (printf "%s.%s" $service $namespace) (printf "%s.%s.svc" $service $namespace) (printf "%s.%s.svc.%s" $service $namespace $.Values.clusterDomain)) }}
 {{- end }}
 {{- $externalHosts := list .Values.externalAccess.service.domain }}

@@ -74,7 +74,7 @@ spec:
     - name: http
       port: 8081
       targetPort: registry
-      appProtocol: http
+      appProtocol: {{ ternary "tcp" "http" (ne (include "ottla.hasTls" .) "") }}
   selector:
     {{- include "ottla.brokerSelector" . | nindent 4 }}
 {{- range $pool := .Values.layout.pools }}

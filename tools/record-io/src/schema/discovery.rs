@@ -20,6 +20,7 @@ use toolkit::properties::Properties;
 use super::registry_client::{DEFAULT_PORT, RegistryClient};
 
 const LISTENER_KEY: &str = "ottla.registry.listener";
+const IDENTITY_PATH: &str = "/v1/metadata/id";
 const REMEDY: &str = "set --registry URL or $OTTLA_REGISTRY_URL";
 
 /// The information from the cluster that locates its registry.
@@ -65,7 +66,16 @@ pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Regis
         }
     };
     let (url, is_login_withheld) = (registry.url().to_owned(), uses_tls && registry.withhold_exposed_credentials());
-    let identity = match registry.get::<Value>("/v1/metadata/id") {
+    let mut identity = registry.get::<Value>(IDENTITY_PATH);
+    // This path needs no permission, so the registry asks for HTTPS.
+    if uses_tls
+        && identity.as_ref().is_err_and(|error| error.code == 403)
+        && let Some(address) = url.strip_prefix("http://")
+    {
+        registry = RegistryClient::from_urls(LISTENER_KEY, &format!("https://{address}"), properties)?;
+        identity = registry.get(IDENTITY_PATH);
+    }
+    let identity = match identity {
         Err(error) if error.code == 404 => Value::Null,
         Err(error) if error.code == 401 && is_login_withheld => {
             return Err(Failure::Input(format!(
