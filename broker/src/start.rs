@@ -1,9 +1,11 @@
 //! Broker startup and shutdown. Components start in dependency order and stop in reverse.
 
+mod ballast;
 mod claim_confirmation;
 mod first_member;
 mod future_member;
 mod join;
+mod last_run;
 mod log_dirs;
 mod member_marker;
 mod ports;
@@ -24,12 +26,14 @@ use access::authn::{self, Authenticators, ListenerCertificates};
 use cluster::{
     Cluster, ControllerSession, PeerCredentials, automate_replicas, claim_addresses_while_starting,
     fence_stray_standalones, finalize_after_delay, remove_expired_tokens, replicate_internal_topics, run_image_applier,
+    share_topic_rules,
 };
 use config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
 use context::Broker;
 use context::health::{Health, Phase};
 use coordinator_runtime::track_leadership;
 use http_api::{HttpServer, MainRoutes, RegistryRoutes, Routes};
+use last_run::LastRun;
 use partition::{
     Cleaner, Partitions, run_checkpointer, run_dir_moves, run_disk_watchdog, run_housekeeping, run_journal,
     run_open_retries, run_scrubber,
@@ -124,6 +128,8 @@ pub struct RunningBroker {
     /// Whether this node is standalone with a controller list that names only itself.
     is_only_voter: bool,
     stop: watch::Sender<bool>,
+    /// The backup outlasts the listeners, for a final restore point.
+    stop_backup: watch::Sender<bool>,
     /// This broker's heartbeat session with the controller; `None` on a standalone or controller-only node.
     session: Option<ControllerSession>,
     cleaner: Cleaner,
@@ -160,13 +166,9 @@ pub(crate) async fn start_cancellable(
     let bind_controllers = |membership| bind_controllers(&config, membership, &certificates);
     let multi_node = membership.as_deref().map(bind_controllers).transpose()?;
     let health = Health::new();
-    let memory_bytes = config.limits.memory_bytes;
-    let http =
-        serve_http(config.http.as_ref(), |http| MainRoutes::new(&health, http), &health, &certificates, memory_bytes)?;
-    let registry =
-        serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(&health), &health, &certificates, memory_bytes)?;
+    let (http, registry) = serve_http_listeners(&config, &health, &certificates)?;
     let joining = join_cluster(source, &config, certificates, multi_node, &listeners, &health);
-    let JoinedBroker { broker, session, stop, kafka_handler } = match membership {
+    let JoinedBroker { broker, session, stop, kafka_handler, last_run } = match membership {
         None => joining.await?,
         Some(nodes) => {
             health.set_blocked_on(format!(
@@ -187,19 +189,16 @@ pub(crate) async fn start_cancellable(
         () = reject_connections(&listeners) => return Err(BrokerError::StartupCancelled),
         () = cancelled => return Err(BrokerError::StartupCancelled),
     }
-    let stopped = stop.subscribe();
-    let cleaner = Cleaner::start(Arc::clone(broker.partitions()))?;
-    spawn_maintenance(&broker, &stopped);
+    let (stopped, stop_backup) = (stop.subscribe(), watch::Sender::new(false));
+    last_run.keep_current(&broker, stopped.clone()).await?;
+    let cleaner = start_maintenance(&broker, &stopped)?;
     let addresses: Vec<_> = listeners.iter().map(|bound| bound.address).collect();
     // Controller-only nodes serve no Kafka clients and no console.
     let is_broker = config.roles() != Roles::Controller;
     let bootstrap = listeners.first().filter(|_| is_broker).map(|bound| display(bootstrap_address(&config, bound)));
     let ipv6 = ipv6_addresses(&listeners).map(tracing::field::debug);
     if is_broker {
-        broker.cluster().create_initial_topics().await;
-        broker.cluster().apply_declared_topics().await;
-        broker.backup().inspect(|backup| backup.start(&stopped));
-        tokio::spawn(Arc::clone(broker.mirrors()).supervise(stopped.clone()));
+        start_topic_services(&broker, &stopped, &stop_backup.subscribe()).await;
     }
     serve_kafka_listeners(&broker, listeners, &kafka_handler, &stopped).await;
     health.enter(Phase::Running);
@@ -215,7 +214,31 @@ pub(crate) async fn start_cancellable(
     if let Some(lines) = addresses.first().and_then(|address| config.sample_client_settings(address.port())) {
         info!(name: foundation::logging::MULTILINE, "{lines}");
     }
-    Ok(RunningBroker { broker, addresses, is_only_voter, stop, session, cleaner, health, http, registry, _kafka_lock })
+    Ok(RunningBroker {
+        broker,
+        addresses,
+        is_only_voter,
+        stop,
+        stop_backup,
+        session,
+        cleaner,
+        health,
+        http,
+        registry,
+        _kafka_lock,
+    })
+}
+
+/// Creates the configured topics, and starts the backup and the mirrors.
+async fn start_topic_services(
+    broker: &Broker,
+    stopped: &watch::Receiver<bool>,
+    backup_stopped: &watch::Receiver<bool>,
+) {
+    broker.cluster().create_initial_topics().await;
+    broker.cluster().apply_declared_topics().await;
+    broker.backup().inspect(|backup| backup.start(backup_stopped));
+    tokio::spawn(Arc::clone(broker.mirrors()).supervise(stopped.clone()));
 }
 
 /// Starts accepting Kafka clients, once the keys for verifying their OAuth tokens have been fetched.
@@ -245,9 +268,11 @@ async fn serve_kafka_listeners(
 }
 
 /// Starts the periodic tasks that every node runs.
-fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
+fn start_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) -> io::Result<Cleaner> {
     let partitions = broker.partitions();
+    let cleaner = Cleaner::start(Arc::clone(partitions))?;
     tokio::spawn(metrics::rotate_windows(stopped.clone()));
+    tokio::spawn(ballast::restore(broker.config().data_dir().clone(), stopped.clone()));
     for dir in partitions.dirs() {
         tokio::spawn(run_housekeeping(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
         tokio::spawn(run_checkpointer(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
@@ -262,6 +287,7 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
     tokio::spawn(expire_idle_clients(Arc::clone(broker), stopped.clone()));
     tokio::spawn(finalize_after_delay(Arc::clone(broker.cluster()), stopped.clone()));
     tokio::spawn(remove_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
+    Ok(cleaner)
 }
 
 /// A broker that has opened its logs and been unfenced.
@@ -270,6 +296,7 @@ struct JoinedBroker {
     session: Option<ControllerSession>,
     stop: watch::Sender<bool>,
     kafka_handler: KafkaHandler,
+    last_run: LastRun,
 }
 
 /// Joins the metadata quorum, registers, opens the logs and waits to be unfenced. A single node is never fenced.
@@ -282,6 +309,8 @@ async fn join_cluster(
     health: &Arc<Health>,
 ) -> Result<JoinedBroker, BrokerError> {
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
+    let last_run = LastRun::resume(config)?;
+    ballast::release_if_disk_is_full(config.data_dir());
     let needs_session = is_broker && config.membership.is_some();
     let kafka_handler = KafkaHandler::default();
     let mut quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
@@ -310,17 +339,17 @@ async fn join_cluster(
         if is_broker { register(&quorum, &config, listeners, &dir_set).await? } else { UNREGISTERED_EPOCH };
     let partitions = Arc::new(Partitions::new(node_id, dir_set, quorum.image(), config)?);
     partitions.set_broker_epoch(broker_epoch);
+    partitions.expiry_clock().resume(last_run.time_ms);
     remote.into_iter().for_each(|remote| partitions.set_remote(remote));
     if needs_session {
         // Start with an expired leadership lease, so that this broker does not act as a partition leader until the
         // controller unfences it. Until then, other brokers may be leading its partitions.
         partitions.renew_lease(0);
     }
-    let mut session_seed = [0; 4];
-    getrandom::fill(&mut session_seed).map_err(io::Error::other)?;
+    let session_seed = getrandom::u32().map_err(io::Error::other)?;
     let cluster = Cluster::new(source, quorum, broker_epoch, is_new, Arc::clone(&partitions), peer_credentials);
     let authn = Authenticators::new(certificates, &partitions);
-    let broker = Arc::new(Broker::new(Arc::clone(&cluster), authn, u32::from_ne_bytes(session_seed)));
+    let broker = Arc::new(Broker::new(Arc::clone(&cluster), authn, session_seed));
     health.attach(&broker);
     health.enter(Phase::Recovering);
     let (stop, stopped) = watch::channel(false);
@@ -332,7 +361,7 @@ async fn join_cluster(
     if !is_broker {
         tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(metrics::count_elections(cluster, stopped));
-        return Ok(JoinedBroker { broker, session, stop, kafka_handler });
+        return Ok(JoinedBroker { broker, session, stop, kafka_handler, last_run });
     }
     truncated_replicas::report(&cluster).await?;
     broker.groups().start_existing();
@@ -342,14 +371,15 @@ async fn join_cluster(
     tokio::spawn(monitor_queues(Arc::clone(broker.share_partitions()), stopped.clone()));
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
-        spawn_cluster_tasks(&broker, &cluster, stopped);
+        spawn_cluster_tasks(&broker, &cluster, stopped.clone());
         tokio::select! {
             biased;
             () = await_unfencing(&cluster, session, health, is_new) => {}
             error = startup_error(&cluster, Some(session)) => return Err(error),
         }
+        tokio::spawn(share_topic_rules(cluster, last_run.topic_rules.clone(), stopped));
     }
-    Ok(JoinedBroker { broker, session, stop, kafka_handler })
+    Ok(JoinedBroker { broker, session, stop, kafka_handler, last_run })
 }
 
 /// Waits until this broker is unfenced. One that `is_new` also waits for the others that are starting.
@@ -419,6 +449,19 @@ fn ipv6_addresses(listeners: &[BoundListener]) -> Option<Vec<SocketAddr>> {
     let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
     let addresses: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
     (!addresses.is_empty()).then_some(addresses)
+}
+
+/// Starts the listeners of the console and the Schema Registry.
+fn serve_http_listeners(
+    config: &BrokerConfig,
+    health: &Arc<Health>,
+    certificates: &[Arc<ListenerCertificates>],
+) -> Result<(Option<HttpServer>, Option<HttpServer>), BrokerError> {
+    let memory_bytes = config.limits.memory_bytes;
+    Ok((
+        serve_http(config.http.as_ref(), |http| MainRoutes::new(health, http), health, certificates, memory_bytes)?,
+        serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(health), health, certificates, memory_bytes)?,
+    ))
 }
 
 /// Starts an HTTP listener, if one is configured.
@@ -528,12 +571,21 @@ impl RunningBroker {
     /// A disk error. No acknowledged data is lost, and the next start runs recovery.
     pub async fn stop(self) -> Result<(), BrokerError> {
         self.health.enter(Phase::Stopping);
+        // The volumes may be discarded next. A member of a cluster needs its leadership and the other brokers' requests for a
+        // restore point. A single node stops its clients first, so that the point has every record.
+        let is_single_node = self.broker.cluster().quorum().is_single_node();
+        if is_single_node {
+            self.stop.send_replace(true);
+        }
+        if let Some(backup) = self.broker.backup().filter(|_| is_single_node || self.session.is_some()) {
+            backup.take_final_point().await;
+        }
         if let Some(session) = &self.session {
             self.broker.partitions().prepare_controlled_shutdown().await;
             session.controlled_shutdown(self.broker.cluster()).await;
         }
-        // Sending fails only if every task has already exited.
-        let _ = self.stop.send(true);
+        self.stop.send_replace(true);
+        self.stop_backup.send_replace(true);
         let (broker, cleaner) = (self.broker, self.cleaner);
         let closing = Arc::clone(&broker);
         let closed = tokio::task::spawn_blocking(move || {

@@ -35,7 +35,8 @@ async fn only_the_right_keys_read_or_continue_an_encrypted_backup() {
     for wrong in ["", &new] {
         let log = failed_start(&url, &directory.path().join("data"), &[RESTORE, &setting(wrong)]);
         assert!(log.contains("is encrypted with key") && !log.contains(NEW_KEY), "{log}");
-        broker = broker.restart_with(&[&setting(wrong)]);
+        let disabled = if wrong.is_empty() { "backup.encryption" } else { "" };
+        broker = broker.restart_with(&[&setting(wrong), &format!("ottla.disabled.protections={disabled}")]);
         broker.await_line(&["ERROR", "is encrypted with key"]);
         assert_fails(&broker.address, "doctor --read-only", "is encrypted with key");
         assert_eq!(store.keys(), before);

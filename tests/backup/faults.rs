@@ -171,14 +171,16 @@ async fn a_wrong_or_removed_bucket_setting_hides_no_tiered_records() {
     for (first, wrong, message) in
         [(100, store.url("typo"), "lacks this cluster's objects"), (300, String::new(), "ottla.bucket is not set")]
     {
-        (broker, cluster) = connect(broker.restart_with(&[&format!("ottla.bucket={wrong}")])).await;
+        let disabled = format!("ottla.disabled.protections={}", if wrong.is_empty() { "backup" } else { "" });
+        (broker, cluster) = connect(broker.restart_with(&[&format!("ottla.bucket={wrong}"), &disabled])).await;
         produce(&cluster, "events", 0, first..first + 200).await;
         broker.await_line(&["ERROR", message]);
         assert_fails(&broker.address, "doctor --read-only", message);
         assert_eq!(fetch_error(&cluster, "events").await, ErrorCode::KAFKA_STORAGE_ERROR);
     }
     assert!(store.keys().iter().all(|key| key.starts_with("backup/")));
-    let (_broker, cluster) = connect(broker.restart_with(&[&format!("ottla.bucket={url}")])).await;
+    let broker = broker.restart_with(&[&format!("ottla.bucket={url}"), "ottla.disabled.protections="]);
+    let (_broker, cluster) = connect(broker).await;
     assert_records(&cluster, "events", 0..500).await;
 }
 

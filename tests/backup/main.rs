@@ -13,5 +13,6 @@ mod generations;
 mod real_store;
 mod repair;
 mod restore;
+mod slips;
 mod tiered;
 mod unmounted;

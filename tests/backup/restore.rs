@@ -364,6 +364,11 @@ async fn a_topic_that_existed_for_one_restore_point_is_found_before_its_namesake
     // Each point takes one request.
     let before = gets();
     wait_until("many points have been taken", || gets() > before + 30.0);
-    run(&broker.address, "backup restore-topic orders");
-    assert_eq!(run(&broker.address, "consume orders --exit-at-end"), "newer");
+    let refusal = String::from_utf8(try_run(&broker.address, "backup restore-topic orders", "").stderr).unwrap();
+    let times: Vec<&str> = refusal.split("--at ").skip(1).filter_map(|rest| rest.split(' ').next()).collect();
+    assert_eq!(times.len(), 2, "{refusal}");
+    for (time, value) in times.iter().zip(["newer", "older"]) {
+        run(&broker.address, &format!("backup restore-topic orders --at {time} --as {value}"));
+        assert_eq!(run(&broker.address, &format!("consume {value} --exit-at-end")), value);
+    }
 }

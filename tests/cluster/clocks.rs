@@ -33,6 +33,11 @@ async fn restart_with_clock(nodes: &mut Supervisor, stop: fn(&mut Node), days_ah
     clock
 }
 
+/// The gap since their last run would keep the nodes from expiring anything, and so hide records that are dated too early.
+fn forget_last_run(nodes: &mut Supervisor) {
+    (1..=3).for_each(|id| std::fs::remove_file(nodes.node(id).data_dir.join("ottla-last-run")).unwrap());
+}
+
 async fn commit_offsets(nodes: &mut Supervisor) {
     for group in GROUPS {
         run(
@@ -172,6 +177,7 @@ async fn records_without_timestamps_do_not_expire_by_a_clock_that_was_behind() {
 
     nodes.node(1).stop();
     nodes.node(1).preload = Some(clock.library.clone());
+    forget_last_run(&mut nodes);
     nodes.node(1).start();
     nodes.wait_until_healthy().await;
     run(&mut nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
@@ -279,6 +285,7 @@ async fn node_that_starts_with_a_stopped_clock_and_one_peer_dates_nothing_in_the
 
     nodes.node(1).stop();
     nodes.node(1).preload = Some(clock.library.clone());
+    forget_last_run(&mut nodes);
     [3, 1].into_iter().for_each(|id| nodes.node(id).start());
     nodes.wait_until_healthy().await;
     run(&mut nodes, "kafka-leader-election --election-type preferred --all-topic-partitions").await;
@@ -290,7 +297,7 @@ async fn node_that_starts_with_a_stopped_clock_and_one_peer_dates_nothing_in_the
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn single_node_whose_clock_jumps_back_dates_nothing_in_the_past() {
+async fn single_node_whose_clock_goes_back_dates_records_by_it_at_once_but_not_offsets() {
     let settings = [&SETTINGS[..], &["log.message.timestamp.type=LogAppendTime"]].concat();
     let mut nodes = Supervisor::new(1, test_support::binary_under_test::ottla_path().as_ref(), &settings);
     let clock = ShiftedClock::build(nodes.root(), 0);
@@ -302,8 +309,9 @@ async fn single_node_whose_clock_jumps_back_dates_nothing_in_the_past() {
     produce(&nodes, TOPIC, 5, RECORD_BYTES).await;
     commit_offsets(&mut nodes).await;
     until_logged(&mut nodes, 1, "the system clock jumped back").await;
+    let new_time_ms = now_ms() - 10 * 86_400_000;
     let records = read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records;
-    assert!(records.len() == 5 && records.iter().all(|record| record.timestamp_ms.abs_diff(now_ms()) < 600_000));
+    assert!(records.len() == 5 && records.iter().all(|record| record.timestamp_ms.abs_diff(new_time_ms) < 600_000));
 
     clock.set_days_ahead(0);
     nodes.node(1).stop();

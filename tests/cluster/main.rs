@@ -47,6 +47,7 @@ mod spreading_damage;
 mod test_cluster;
 mod tier_exit;
 mod tier_repair;
+mod topic_rules;
 mod torn_writes;
 mod unclean_elections;
 mod unfinished_restore;

@@ -166,6 +166,17 @@ async fn start_with_records(disk: &SmallDisk) -> (BrokerProcess, Cluster) {
 }
 
 #[tokio::test]
+async fn broker_writes_its_metadata_when_it_starts_on_a_disk_that_another_program_has_filled() {
+    let Some(disk) = SmallDisk::mount(MOUNT_TMPFS) else { return };
+    let (mut broker, _) = start_with_records(&disk).await;
+    broker.crash();
+    disk.take_all_space();
+    let broker = broker.restart();
+    assert!(!broker.log().contains("No space left"), "{}", broker.log());
+    assert_acknowledged_records_present(&Cluster::connect(&broker.address, "test").await.unwrap(), 10).await;
+}
+
+#[tokio::test]
 async fn records_are_deleted_although_another_program_has_taken_all_space() {
     for (mount, is_segment_open) in [(MOUNT_EXT4, false), (MOUNT_TMPFS, false), (MOUNT_TMPFS, true)] {
         let Some(disk) = SmallDisk::mount(mount) else { return };

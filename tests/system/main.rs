@@ -39,6 +39,7 @@ mod share_groups;
 mod share_limits;
 mod share_member;
 mod share_monitoring;
+mod slips;
 mod streams_groups;
 mod total_retention;
 mod transactions;

@@ -22,7 +22,7 @@ mod values;
 
 pub use checks::controller_access::ControllerAccess;
 pub use dynamic::client_metrics::{describe_client_metrics, validate_client_metrics};
-pub use dynamic::deletion_protection::{check_protected_retention, check_unprotected};
+pub use dynamic::deletion_protection::{check_internal_topic_deletion, check_protected_retention, check_unprotected};
 pub use dynamic::describe::{
     DescribedConfig, describe_broker, describe_clock_problem, describe_default_broker, describe_new_topic,
     describe_status, describe_topic, describe_warning,
@@ -53,6 +53,7 @@ pub use security::cors::CorsConfig;
 pub use security::generated_certificates::GeneratedCertificates;
 pub use security::http_listener::HttpListener;
 pub use security::peer_security::PeerSecurity;
+pub use security::protections::Protection;
 pub use sources::environment::special_variables;
 pub use sources::initial_topics::{InitialTopic, KEYS as INITIAL_TOPICS_KEYS};
 pub use sources::quorum_settings::{DEFAULT_CONTROLLER_PORT, address as member_address};

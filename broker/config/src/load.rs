@@ -13,7 +13,7 @@ use ordered::CollectOrdered;
 
 use super::keys::key::ConfigType;
 use super::keys::unsupported::{self, Handling};
-use super::keys::{key_table, per_listener};
+use super::keys::{key_table, near_miss, per_listener};
 use super::memory_limits;
 use super::resolved::broker_config::BrokerConfig;
 use super::sources::layers::Layers;
@@ -341,6 +341,9 @@ impl Loader {
             // once all listeners are known.
             return;
         }
+        if let Some(refusal) = near_miss::refusal(name, value) {
+            return self.problems.push(format!("{name} ({origin}) {refusal}"));
+        }
         match unsupported::handling(name, value) {
             Some(Handling::NoEffect(reason)) => {
                 self.warnings.push(format!("{name} ({origin}) has no effect: {reason}"))
@@ -464,7 +467,7 @@ mod tests {
     #[test]
     fn settings_without_effect_warn_by_name() {
         let (config, warnings) = load(
-            &["retention.ms=5", "num.partition=2", "made.up=1", "host.name=h", "num.network.threads=0"],
+            &["segment.ms=5", "num.partition=2", "made.up=1", "host.name=h", "num.network.threads=0"],
             &[("KAFKA_ZOOKEEPER_CONNECT", "z:2181"), ("KAFKA_PORT", "tcp://1.2.3.4:9092")],
             "num.io.threads=8\nprocess.roles=broker, controller\nlog.retention.ms=1\nlog.retention.hours=2",
         )
@@ -480,14 +483,28 @@ mod tests {
                 "num.io.threads",
                 "num.network.threads",
                 "num.partition",
-                "retention.ms",
+                "segment.ms",
                 "zookeeper.connect"
             ]
         );
-        assert!(warnings.iter().any(|line| line.ends_with("did you mean log.retention.ms?")));
+        assert!(warnings.iter().any(|line| line.ends_with("did you mean log.roll.ms?")));
         assert!(warnings.iter().any(|line| line.ends_with("did you mean num.partitions?")));
         assert_eq!(config.get("num.io.threads").unwrap().value, "8", "the configured value is reported");
         assert!(config.get("num.network.threads").is_none(), "a value that Kafka rejects is ignored too");
+    }
+
+    #[test]
+    fn near_miss_of_a_protective_setting_is_refused_in_every_source() {
+        let environment = [("OTTLA_USER", "a:b"), ("OTLA_BUCKET", "file:///b"), ("kafka_log_retention_ms", "-1")];
+        let error = load(&["retention.ms=-1"], &environment, "log.retention.days=90").unwrap_err();
+        let expected = [
+            "log.retention.days (FILE line 1) is not a broker setting",
+            "retention.ms (--set) is not a broker setting, and ignoring it could lose or expose data; use log.retention.ms",
+            "ottla.user (environment variable OTTLA_USER) is not a broker setting",
+            "environment variable OTLA_BUCKET is not read; rename it to OTTLA_BUCKET",
+            "environment variable kafka_log_retention_ms is not read; rename it to KAFKA_LOG_RETENTION_MS",
+        ];
+        assert!(expected.iter().all(|line| error.contains(line)) && error.lines().count() == expected.len(), "{error}");
     }
 
     #[test]

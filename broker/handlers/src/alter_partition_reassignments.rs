@@ -28,7 +28,7 @@ pub(crate) async fn handle(
         let mut partitions = Vec::with_capacity(requested.len());
         for requested in requested {
             let partition_index = requested.partition_index;
-            let rejection = match validate_reassignment(&image, &name, requested, allow_rf_change) {
+            let rejection = match validate_reassignment(&context, &image, &name, requested, allow_rf_change) {
                 Ok(None) => None,
                 Ok(Some(reassignment)) => {
                     reassignments.push(((responses.len(), partitions.len()), reassignment));
@@ -77,6 +77,7 @@ fn partition_response(partition_index: i32, rejection: Option<ApiError>) -> Reas
 
 /// Validates one reassignment. Returns `None` if the partition already has the requested replicas.
 fn validate_reassignment(
+    context: &Context,
     image: &Image,
     name: &str,
     requested: ReassignablePartition,
@@ -100,6 +101,9 @@ fn validate_reassignment(
             if !allow_rf_change && before != after {
                 let message = format!("The reassignment would change the replication factor from {before} to {after}.");
                 return Err(ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
+            }
+            if after < before {
+                context.broker.config().topic_rules.check_replication_factor(name, after)?;
             }
             if !partition.is_reassigning() && *replicas == partition.replicas {
                 return Ok(None);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use access::quota::MutationQuota;
 use cluster::check_schemas_topic_deletion;
-use config::check_unprotected;
+use config::{check_internal_topic_deletion, check_unprotected};
 use context::Context;
 use ordered::CollectOrdered;
 use protocol::messages::DeleteTopicsRequest;
@@ -45,6 +45,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
             let partitions = image.topic_by_id(id).map_or(0, |topic| topic.partitions.len());
             let allowed = check_schemas_topic_deletion(&name, &context.broker.config())
                 .and_then(|()| check_unprotected(&context.broker.config(), &image, &name))
+                .and_then(|()| check_internal_topic_deletion(&image, &name))
                 .and_then(|()| mutations.record(partitions));
             allowed.map_err(|error| (error.error, error.message))?;
             Ok((name, id))

@@ -30,6 +30,7 @@ const GATES: [Gate; 4] = [
             "storage/src/removal.rs",
             "storage/src/disk/",
             "broker/config/src/security/generated_certificates.rs",
+            "broker/src/start/ballast.rs",
             "tools/cli/src/cert.rs",
             "tools/kafka-tools/src/server_start.rs",
         ],

@@ -45,6 +45,7 @@ impl BrokerConfig {
         let unresolved_hosts = self.max_connections_per_ip.unresolved_names();
         let unresolved_message = |name| format!("max.connections.per.ip.overrides: cannot resolve host {name}");
         conflicts.extend(unresolved_hosts.iter().map(unresolved_message));
+        conflicts.extend(self.leftover_disabled_protections());
         conflicts
     }
 }

@@ -156,7 +156,8 @@ impl BrokerConfig {
         // If a Kafka listener has the same name, the setting is meant for that listener.
         let is_kafka = |name: &&str| self.listeners.iter().any(|kafka| kafka.name.eq_ignore_ascii_case(name));
         let name = listener_name(setting).filter(|name| !is_kafka(name))?;
-        let mut cleartext = self.http_listeners().filter(|http| http.listener.security.tls.is_none());
+        let mut cleartext =
+            self.http_listeners().filter(|http| http.listener.security.tls.is_none() || http.also_serves_clear_text);
         cleartext.find(|http| http.listener.name.eq_ignore_ascii_case(name))
     }
 

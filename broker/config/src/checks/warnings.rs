@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use client::health::{Finding, REGISTRY_CHECK};
-use state::cluster::SecurityProtocol::SaslPlaintext;
 
 use crate::resolved::broker_config::{BrokerConfig, RACK_AWARE_SELECTOR, REPLICA_SELECTOR_KEY};
-use crate::security::http_listener::HttpListener;
 use crate::values::listeners::Listener;
 
 impl BrokerConfig {
@@ -16,7 +14,6 @@ impl BrokerConfig {
         self.suspicious_settings()
             .into_iter()
             .chain(security_warnings)
-            .chain(self.cleartext_password_warnings())
             .chain(
                 self.open_registry_warning().map(|found| format!("{}; {}", found.what, found.cure.unwrap_or_default())),
             )
@@ -102,22 +99,5 @@ impl BrokerConfig {
             }
         }
         suspicious_settings
-    }
-
-    /// One warning per HTTP listener that accepts cleartext passwords from the network although Kafka clients use TLS.
-    fn cleartext_password_warnings(&self) -> Vec<String> {
-        let has_tls = self.listeners.iter().any(|listener| listener.security.tls.is_some());
-        let is_exposed = |http: &&HttpListener| {
-            has_tls && http.listener.security.protocol == SaslPlaintext && !http.listener.is_loopback_only()
-        };
-        let warning = |http: &HttpListener| {
-            let (key, host, port) = (http.service.key, &http.listener.host, http.listener.port);
-            let addresses = if host.is_empty() { "all addresses" } else { host };
-            format!(
-                "HTTP port {port} accepts passwords in clear text on {addresses}, although Kafka clients use TLS; set \
-                 {key}=https://{http} to encrypt it, or {key}=localhost:{port} to keep it local"
-            )
-        };
-        self.http_listeners().filter(is_exposed).map(warning).collect()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
-use state::cluster::{ApiError, Image};
+use state::cluster::{ApiError, Image, is_internal};
 
 use crate::resolved::broker_config::BrokerConfig;
 use crate::resolved::topic_config::TopicConfig;
@@ -37,6 +37,21 @@ pub fn check_unprotected(broker: &BrokerConfig, image: &Image, topic: &str) -> R
         true => Err(refusal(topic, "neither it nor its records can be deleted")),
         false => Ok(()),
     }
+}
+
+/// Checks that `topic` is not a coordinator's, unless its protection is lifted explicitly.
+///
+/// # Errors
+/// `POLICY_VIOLATION`, with the remedy in the message.
+pub fn check_internal_topic_deletion(image: &Image, topic: &str) -> Result<(), ApiError> {
+    if !is_internal(topic) || image.topic_configs(topic).is_some_and(|configs| configs.contains_key(KEY)) {
+        return Ok(());
+    }
+    let message = format!(
+        "Topic '{topic}' is internal, and deleting it would lose the offsets or transactions of all clients. To delete it \
+         anyway, first set its {KEY} to false."
+    );
+    Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message))
 }
 
 /// Checks that new settings delete no more of a protected topic than the old ones. That holds for the request that lifts

@@ -10,10 +10,11 @@ use super::{change_rules, group};
 use crate::keys::key::{ConfigKey, ConfigType, UpdateMode, Value};
 use crate::keys::per_listener::{listener_key, listener_name, per_listener_key};
 use crate::keys::unsupported::{self, Handling, NOT_PER_LISTENER};
-use crate::keys::{key_table, unknown};
+use crate::keys::{key_table, near_miss, unknown};
 use crate::resolved::broker_config::BrokerConfig;
 use crate::resolved::log_dirs::CORDONED_KEY;
 use crate::resolved::topic_config::TopicConfig;
+use crate::resolved::topic_rules;
 use crate::sources::layers::Layers;
 use crate::sources::listener_settings::ListenerSettings;
 
@@ -123,7 +124,15 @@ impl BrokerConfigChange<'_> {
             )));
         }
         let base = listener_key(name).unwrap_or(name);
-        let Some(key) = key_table::broker_key(base) else { return check_unknown_key(name, text) };
+        // A value that is already stored must not block changes to other settings.
+        let is_new =
+            self.image.configs(self.resource).and_then(|configs| configs.get(name)).is_none_or(|old| old != text);
+        let Some(key) = key_table::broker_key(base) else {
+            return match near_miss::refusal(name, text).filter(|_| is_new) {
+                Some(refusal) => Err(invalid_config(format!("{name} {refusal}"))),
+                None => check_unknown_key(name, text),
+            };
+        };
         let is_cluster_default = *self.resource == ConfigResource::DefaultBroker;
         let is_per_broker = match key.update {
             _ if base != name && per_listener_key(name).is_none() => !CLUSTER_WIDE_LISTENER_KEYS.contains(&base),
@@ -136,6 +145,10 @@ impl BrokerConfigChange<'_> {
         if is_per_broker && is_cluster_default {
             let reason = "Cannot update these configs at default cluster level, broker id must be specified";
             return Err(invalid_request(format!("{reason}: {name}")));
+        }
+        if is_new && !is_cluster_default && topic_rules::KEYS.contains(&name) {
+            let remedy = "clients create topics through any broker, so set it with `ottla config set --brokers`";
+            return Err(invalid_request(format!("{name} cannot hold on one broker only; {remedy}")));
         }
         key.parse_dynamic(text).map_err(invalid_request)?;
         if name == "advertised.listeners" {
@@ -394,7 +407,7 @@ mod tests {
     #[test]
     fn unknown_keys_are_accepted_and_reported_as_having_no_effect() {
         let broker = BrokerConfig::for_tests(&[]);
-        let names = ["my.key", "log.retention.mss", "listener.name.internal.my.key"];
+        let names = ["my.key", "log.roll.mss", "listener.name.internal.my.key"];
         for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
             for name in names {
                 assert_eq!(change(&broker, &resource, &[(name, "5")]), Ok(()), "{name}");
@@ -404,11 +417,21 @@ mod tests {
             let alteration = no_effect_changes(&alteration);
             assert_eq!(alteration.len(), names.len());
             assert!(alteration.contains(&("my.key", "it is not a known setting".to_owned())), "{alteration:?}");
-            assert!(alteration.contains(&(
-                "log.retention.mss",
-                "it is not a known setting; did you mean log.retention.ms?".to_owned()
-            )));
+            assert!(
+                alteration
+                    .contains(&("log.roll.mss", "it is not a known setting; did you mean log.roll.ms?".to_owned()))
+            );
         }
+    }
+
+    #[test]
+    fn near_miss_of_a_protective_setting_is_refused() {
+        let broker = BrokerConfig::for_tests(&[]);
+        let error = change(&broker, &ConfigResource::DefaultBroker, &[("retention.ms", "-1")]).unwrap_err();
+        assert!(
+            error.error == ErrorCode::INVALID_CONFIG && error.message.contains("use log.retention.ms"),
+            "{error:?}"
+        );
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod kafka_parity_tests;
 pub(super) mod key;
 pub(super) mod key_table;
 pub(super) mod log;
+pub(super) mod near_miss;
 mod no_effect;
 pub(super) mod no_effect_reasons;
 mod ottla;

@@ -3,6 +3,7 @@
 
 use super::key::ConfigType::{Boolean, Int, List, Long, Password, String};
 use super::key::{Check, ConfigKey as Key};
+use crate::security::protections::{DISABLED_KEY, PROTECTION_NAMES};
 use crate::values::byte_size::{check_memory_size, check_volume_share};
 use crate::values::{connect, http};
 
@@ -53,6 +54,14 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     )
     .check(Check::Url(connect::check_urls, "comma-separated http or https URLs")),
     Key::broker(
+        DISABLED_KEY,
+        List,
+        "",
+        "The protections that this node gives up on purpose. It refuses to start without one that its data had before, \
+         unless that is listed here.",
+    )
+    .check(Check::EachOneOf(PROTECTION_NAMES)),
+    Key::broker(
         "ottla.disk.stall.timeout.ms",
         Long,
         "5000",
@@ -85,7 +94,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
         "The `host:port` that serves `/livez`, `/readyz`, `/metrics`, `/version` and the console. An empty host binds \
          all interfaces, port 0 selects a free port, and `none` disables the listener. `https://host:port` enables \
          TLS with the certificate of the first TLS listener, one configured by `listener.name.http.ssl.*`, or a \
-         generated one. The default is port 8080 on the host of the first of `listeners`; if that port is in use, the \
+         generated one. Without a scheme, logins from other machines need HTTPS if a Kafka listener has TLS; \
+         `http://host:port` allows them in clear text. The default is port 8080 on the host of the first of `listeners`; if that port is in use, the \
          broker starts without this listener. \
          On a single node without `listeners`, this listener binds to loopback. It binds to all interfaces \
          instead if `advertised.listeners` is set and `ottla.users` is not.",
@@ -303,7 +313,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset("ottla.topic.partitions.max", Int, "The most partitions that a topic may be created with, or grow to.")
         .at_least(1)
         .cluster_wide(),
-    Key::broker("ottla.topic.replication.factor.min", Int, "1", "The lowest replication factor of a new topic.")
+    Key::broker("ottla.topic.replication.factor.min", Int, "1", "The lowest replication factor that a topic may be created with, or lowered to.")
         .at_least(1)
         .cluster_wide(),
     Key::unset(

@@ -13,5 +13,5 @@ pub(super) mod share_config;
 pub(super) mod streams_config;
 pub(super) mod subsystems;
 pub(super) mod topic_config;
-mod topic_rules;
+pub(crate) mod topic_rules;
 pub(super) mod typed_reader;

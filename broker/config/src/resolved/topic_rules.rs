@@ -1,4 +1,6 @@
-//! The operator's rules for new topics.
+//! The operator's rules for topics.
+
+use std::collections::BTreeMap;
 
 use client::health::DOCTOR_TOPIC_PREFIX;
 use protocol::ErrorCode;
@@ -6,10 +8,12 @@ use re2::Pattern;
 use state::cluster::{ApiError, NewTopic, SCHEMAS_TOPIC, is_internal};
 
 use super::typed_reader::TypedReader;
+use crate::ConfigSource;
 
 const NAME_KEY: &str = "ottla.topic.name.pattern";
 const PARTITIONS_KEY: &str = "ottla.topic.partitions.max";
 const REPLICATION_FACTOR_KEY: &str = "ottla.topic.replication.factor.min";
+pub(crate) const KEYS: [&str; 3] = [NAME_KEY, PARTITIONS_KEY, REPLICATION_FACTOR_KEY];
 
 /// The broker's own topics are exempt, because no client could work without them.
 #[derive(Clone, Debug)]
@@ -31,6 +35,14 @@ impl TypedReader<'_> {
     }
 }
 
+impl ConfigSource {
+    /// The topic rules among this node's own settings.
+    pub fn topic_rules(&self) -> BTreeMap<String, String> {
+        let rules = KEYS.into_iter().filter_map(|key| Some((key.to_owned(), self.get(key)?.value.trim().to_owned())));
+        ordered::map(rules.filter(|(_, value)| !value.is_empty()))
+    }
+}
+
 impl TopicRules {
     /// # Errors
     /// `POLICY_VIOLATION`, with the rule in the message.
@@ -40,14 +52,16 @@ impl TopicRules {
             return Ok(());
         }
         self.check_name(&topic.name)?;
-        match topic.assignments.iter().map(Vec::len).min().filter(|factor| *factor < self.replication_factor_min) {
-            Some(factor) => violation(
-                &topic.name,
-                format!(
-                    "its replication factor {factor} is below {REPLICATION_FACTOR_KEY}={}",
-                    self.replication_factor_min
-                ),
-            ),
+        topic.assignments.iter().try_for_each(|replicas| self.check_replication_factor(&topic.name, replicas.len()))
+    }
+
+    /// # Errors
+    /// As [`TopicRules::check`].
+    pub fn check_replication_factor(&self, topic: &str, factor: usize) -> Result<(), ApiError> {
+        match Some(self.replication_factor_min).filter(|min| factor < *min) {
+            Some(min) => {
+                violation(topic, format!("its replication factor {factor} is below {REPLICATION_FACTOR_KEY}={min}"))
+            }
             None => Ok(()),
         }
     }

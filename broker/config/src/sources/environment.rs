@@ -21,7 +21,7 @@ use ordered::CollectOrdered;
 use super::file_and_provider_values;
 use super::image_security_env::{self, JAAS_FILE_KEY};
 use crate::keys::sasl::JAAS_KEY;
-use crate::keys::{key_table, unsupported};
+use crate::keys::{key_table, near_miss, unsupported};
 
 /// Variables that are not config keys: they configure the JVM, the logging library or the container image itself, or
 /// are read elsewhere.
@@ -133,7 +133,15 @@ pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
                 variable: JVM_OPTIONS_VARIABLE.into(),
             });
         }
-        let Some(key) = key_for_variable(variable, value) else { continue };
+        let Some(key) = key_for_variable(variable, value) else {
+            if let Some(intended) = with_correct_prefix(variable, value).filter(|name| !variables.contains_key(&**name))
+            {
+                problems.push(format!(
+                    "environment variable {variable} is not read; rename it to {intended}, or remove it"
+                ));
+            }
+            continue;
+        };
         if unquoted[variable].is_some() {
             let cause = "unlike a shell, docker --env-file does not strip quotes";
             warnings.push(format!("environment variable {variable}: removed the quotes around its value; {cause}"));
@@ -265,6 +273,16 @@ fn key_for_variable(variable: &str, value: &str) -> Option<String> {
         return to_dotted_key(rest);
     }
     variable.strip_prefix("OTTLA_").and_then(to_dotted_key).map(|rest| format!("ottla.{rest}"))
+}
+
+/// If `variable` would be a protective setting but for its case or a typo in its prefix, returns the correct name.
+fn with_correct_prefix(variable: &str, value: &str) -> Option<String> {
+    let variable = variable.to_ascii_uppercase();
+    // A prefix such as `KAFKA1` is deliberate.
+    let (prefix, rest) =
+        variable.split_once('_').filter(|(prefix, _)| prefix.bytes().all(|c| c.is_ascii_uppercase()))?;
+    let intended = format!("{}_{rest}", config_files::closest_match(prefix, &["KAFKA", "OTTLA"])?);
+    (!value.is_empty() && near_miss::is_protective(&key_for_variable(&intended, value)?)).then_some(intended)
 }
 
 fn to_dotted_key(rest: &str) -> Option<String> {

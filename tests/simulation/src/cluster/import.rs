@@ -31,7 +31,9 @@ pub(super) async fn move_from_kafka(world: &World) {
         }
         Ok(rustix::fs::syncfs(fs::File::open(dir)?)?)
     };
-    let arguments = format!("--set node.id=1 --set log.dirs={} --set ottla.import.kafka=true", dir.display());
+    // The sample has ACLs, and the simulation's clients do not log in.
+    let settings = "--set node.id=1 --set ottla.import.kafka=true --set ottla.disabled.protections=acls";
+    let arguments = format!("{settings} --set log.dirs={}", dir.display());
     let node = world.start_node(NODE_ID, write_all, &arguments);
     for _ in 0..world.number(1..4) {
         cut_power(world, &node, node.process()).await;
