@@ -33,8 +33,8 @@ pub(super) fn compile(target: Target, profile: &str, packages: &[&str]) -> Resul
     let _ = debian::output(Command::new("rustup").args(["target", "add", triple]).current_dir(paths::root()));
     let mut cargo = process::cargo();
     cargo.args(["build", "--locked", "--profile", profile, "--target", triple]).args(packages);
-    // Strip in every profile: the image is not for debugging, and symbols are five times the size of the program.
-    cargo.env(format!("CARGO_PROFILE_{}_STRIP", profile.replace('-', "_").to_uppercase()), "symbols");
+    // Strip in every profile: the image is not for debugging, and symbols are a large part of the program.
+    cargo.args(["--config", &format!("profile.{profile}.package.ottla.strip='symbols'")]);
     cargo.current_dir(paths::root());
     remap_paths(&mut cargo, target);
     for (variable, value) in target.toolchain_env()? {
