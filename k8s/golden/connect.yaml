@@ -253,7 +253,7 @@ data:
     config.storage.topic=kafka-connect-configs
     group.id=kafka-connect
     key.converter=org.apache.kafka.connect.json.JsonConverter
-    key.converter.schema.registry.url=http://kafka-schema-registry:8081
+    key.converter.schema.registry.url=https://kafka-0.kafka-headless.kafka.svc.cluster.local:8081,https://kafka-1.kafka-headless.kafka.svc.cluster.local:8081
     listeners=http://:8083
     offset.storage.replication.factor=-1
     offset.storage.topic=kafka-connect-offsets
@@ -261,7 +261,7 @@ data:
     status.storage.replication.factor=-1
     status.storage.topic=kafka-connect-status
     value.converter=org.apache.kafka.connect.json.JsonConverter
-    value.converter.schema.registry.url=http://kafka-schema-registry:8081
+    value.converter.schema.registry.url=https://kafka-0.kafka-headless.kafka.svc.cluster.local:8081,https://kafka-1.kafka-headless.kafka.svc.cluster.local:8081
 ---
 # Source: ottla/templates/connect.yaml
 apiVersion: v1
@@ -423,7 +423,7 @@ spec:
     - name: http
       port: 8081
       targetPort: registry
-      appProtocol: http
+      appProtocol: tcp
   selector:
     app.kubernetes.io/name: kafka
     app.kubernetes.io/instance: kafka
@@ -541,7 +541,7 @@ spec:
         app.kubernetes.io/name: kafka
         kafka-client: "true"
       annotations:
-        checksum/config: 565b56394662f13117b89b42b5c20ee51cf1df0a635cd9cb9009bb96377c08cf
+        checksum/config: 01b32669aed1790bff2e9d73355beefb8d605e6d23cd02b4a29132daa57a8d26
         checksum/users: e4b4c3a1ea14372bed3f35cbad5b3700f0dbafa3502173f04c7c0806302b1c98
     spec:
       enableServiceLinks: false
@@ -576,12 +576,13 @@ spec:
                 say $side.converter.basic.auth.credentials.source USER_INFO
                 say $side.converter.basic.auth.user.info "$user:$password"
               done
+              trust() { say_all "$1" "$2"; for side in key value; do say "$side.converter.schema.registry.$1" "$2"; done; }
               if [ -f /etc/ottla/ca/kafka.truststore.jks ]; then
-                say_all ssl.truststore.location /etc/ottla/ca/kafka.truststore.jks
-                if [ -n "$TRUSTSTORE_PASSWORD" ]; then say_all ssl.truststore.password "$TRUSTSTORE_PASSWORD"; fi
+                trust ssl.truststore.location /etc/ottla/ca/kafka.truststore.jks
+                if [ -n "$TRUSTSTORE_PASSWORD" ]; then trust ssl.truststore.password "$TRUSTSTORE_PASSWORD"; fi
               else
-                say_all ssl.truststore.type PEM
-                say_all ssl.truststore.location /etc/ottla/ca/ca.crt
+                trust ssl.truststore.type PEM
+                trust ssl.truststore.location /etc/ottla/ca/ca.crt
               fi
               for plugins in /usr/share/confluent-hub-components /kafka/connect /opt/kafka/plugins /opt/bitnami/kafka/plugins; do
                 if [ -d $plugins ]; then say plugin.path "${CONNECT_PLUGIN_PATH:-$plugins}"; fi

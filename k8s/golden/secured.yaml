@@ -293,7 +293,7 @@ spec:
     - name: http
       port: 8081
       targetPort: registry
-      appProtocol: http
+      appProtocol: tcp
   selector:
     app.kubernetes.io/name: kafka
     app.kubernetes.io/instance: kafka

@@ -202,6 +202,20 @@ metadata:
 rules:
   - { apiGroups: [""], resources: [nodes], verbs: [get] }
 ---
+# Source: ottla/templates/reconciler.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: "ottla-reconciler.kafka.my-cluster"
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: my-cluster
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+rules:
+  - { apiGroups: [""], resources: [namespaces], resourceNames: ["apps"], verbs: [get] }
+---
 # Source: ottla/templates/rack.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -219,6 +233,21 @@ subjects:
 ---
 # Source: ottla/templates/reconciler.yaml
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: "ottla-reconciler.kafka.my-cluster"
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: my-cluster
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "ottla-reconciler.kafka.my-cluster" }
+subjects:
+  - { kind: ServiceAccount, name: my-cluster-reconciler, namespace: kafka }
+---
+# Source: ottla/templates/reconciler.yaml
+apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: my-cluster-reconciler
@@ -233,6 +262,8 @@ metadata:
 rules:
   - { apiGroups: [""], resources: [secrets], verbs: [create] }
   - { apiGroups: [""], resources: [secrets], resourceNames: [my-cluster-clients-ca, my-cluster-clients-ca-cert], verbs: [get] }
+  - { apiGroups: [""], resources: [configmaps], verbs: [create] }
+  - { apiGroups: [""], resources: [configmaps], resourceNames: [my-cluster-reconciled-users-apps], verbs: [get, patch] }
 ---
 # Source: ottla/templates/reconciler.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -252,8 +283,6 @@ rules:
   - { apiGroups: [kafka.strimzi.io], resources: [kafkausers], verbs: [get, list, watch] }
   - { apiGroups: [kafka.strimzi.io], resources: [kafkatopics/status, kafkausers/status], verbs: [patch] }
   - { apiGroups: [""], resources: [secrets], verbs: [get, create, patch, delete] }
-  - { apiGroups: [""], resources: [configmaps], verbs: [create] }
-  - { apiGroups: [""], resources: [configmaps], resourceNames: [my-cluster-reconciled-users], verbs: [get, patch] }
 ---
 # Source: ottla/templates/reconciler.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -427,7 +456,7 @@ spec:
     - name: http
       port: 8081
       targetPort: registry
-      appProtocol: http
+      appProtocol: tcp
   selector:
     app.kubernetes.io/name: kafka
     app.kubernetes.io/instance: my-cluster
