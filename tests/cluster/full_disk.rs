@@ -18,6 +18,7 @@ use test_support::topics::current_record_of_size;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker_failover::{PARTITIONS, TOPIC};
+use crate::direct_requests::eventually;
 use crate::test_cluster::{TestCluster, create_assigned_topic, create_topic};
 use crate::tier_exit::reassign;
 
@@ -267,7 +268,10 @@ async fn damaged_copy_on_a_full_disk_repairs_the_unnoticed_damage_of_both_other_
     std::fs::remove_file(format!("{}/filler", dir_on_small_disk(&nodes))).unwrap();
     nodes.up[&SMALL_DISK_NODE].await_line(&["copied it from the damaged log"]);
     nodes.until_in_sync(1, TOPIC).await;
-    assert_eq!(read_partition(&nodes.client().await, TOPIC, 0).await.unwrap().records.len(), 10);
+    let cluster = nodes.client().await;
+    // The client checks the checksums, so a read fails until the leader is repaired too.
+    let has_all = async || read_partition(&cluster, TOPIC, 0).await.is_ok_and(|read| read.records.len() == 10);
+    eventually("the leader is repaired", has_all).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,7 @@
 //! Reads committed batches for the broker's own use, with their checksums verified.
 //!
-//! A Fetch does not verify again what was just written. A share consumer would reject a corrupt batch, and its group would
-//! then skip those records even though another replica has them, so its batches are always verified.
+//! A share consumer would reject a corrupt batch, and its group would then skip those records even though another replica
+//! has them.
 
 use std::ops::Range;
 use std::sync::Arc;

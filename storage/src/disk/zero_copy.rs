@@ -85,7 +85,6 @@ pub(crate) struct SendMapping {
     file: Arc<File>,
     /// The segment's offset index, once its file exists. Cached because opening a file can block.
     index: OnceLock<Arc<File>>,
-    has_read_from_disk: AtomicBool,
 }
 
 impl SendMapping {
@@ -97,13 +96,7 @@ impl SendMapping {
         let map = FileMap::new(&file, length).ok()?;
         platform::expect_sequential_reads(&file);
         lock(&MAPPINGS).insert(map.address(), MappedRegion { length, file: Arc::clone(&file) });
-        Some(Arc::new(SendMapping {
-            map,
-            disk_file,
-            file,
-            index: OnceLock::new(),
-            has_read_from_disk: AtomicBool::new(false),
-        }))
+        Some(Arc::new(SendMapping { map, disk_file, file, index: OnceLock::new() }))
     }
 
     pub(crate) fn disk_file(&self) -> &dyn DiskFile {
@@ -121,7 +114,6 @@ impl SendMapping {
         }
         let range = start..end;
         if !self.is_resident(&range) {
-            self.has_read_from_disk.store(true, Ordering::Release);
             if !page_in(&self.file, start as u64..end as u64)? {
                 // `page_in` is not available, so load the pages by mapping them. The mapping is temporary, so that the
                 // pages do not stay in this process's page tables.
@@ -133,11 +125,6 @@ impl SendMapping {
             }
         }
         Ok(Some(Bytes::from_owner(Window { mapping: Arc::clone(self), range })))
-    }
-
-    /// Whether a window has ever missed the page cache.
-    pub(crate) fn has_read_from_disk(&self) -> bool {
-        self.has_read_from_disk.load(Ordering::Acquire)
     }
 
     /// Whether a file range is entirely in the page cache.

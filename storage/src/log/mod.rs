@@ -123,8 +123,6 @@ pub struct PartitionLog {
     config: RwLock<Arc<LogConfig>>,
     log_start_offset: AtomicI64,
     log_end_offset: AtomicI64,
-    /// The log end offset when the log was opened.
-    opened_end_offset: i64,
     flushed_offset: AtomicI64,
     /// The log end offset when this log was last committed to the log directory's write-ahead journal.
     journaled_offset: AtomicI64,
@@ -211,7 +209,6 @@ impl PartitionLog {
             config: RwLock::new(Arc::new(config)),
             log_start_offset: AtomicI64::new(recovered.log_start_offset),
             log_end_offset: AtomicI64::new(recovered.log_end_offset),
-            opened_end_offset: recovered.log_end_offset,
             flushed_offset: AtomicI64::new(recovered.log_end_offset),
             appended_bytes: AtomicU64::new(recovered.reread_bytes),
             flushed_bytes: AtomicU64::new(recovered.reread_bytes),

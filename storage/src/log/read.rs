@@ -1,9 +1,7 @@
 //! The read path: serves batches from the tail cache (recent batches in memory), by reading files, or as zero-copy file
 //! ranges.
 //!
-//! A read from a file checks every batch's checksum, and its base offset and leader epoch, which no checksum covers. The
-//! exception is a zero-copy read of what was just written and has not left the page cache: it checks only the first header.
-//! Followers rely on that check.
+//! A read from a file checks every batch's checksum, and its base offset and leader epoch, which no checksum covers.
 
 use std::cell::Cell;
 use std::io;
@@ -13,8 +11,6 @@ use bytes::Bytes;
 use protocol::records::{Batch, batches};
 
 use super::{PartitionLog, ReadBatches};
-use crate::clock::wall_ms;
-use crate::disk::zero_copy::SendMapping;
 use crate::error::{ReadError, StorageError};
 use crate::file_io::read_exact;
 use crate::mutex::lock;
@@ -22,8 +18,6 @@ use crate::segment::header::OffsetOrder;
 use crate::segment::mmap_budget::SEND_MIN_BYTES;
 use crate::segment::{BatchRange, ReadParams};
 
-/// For this long, appended bytes count as coming from the page cache, where the disk cannot have altered them.
-const FRESH_MS: u64 = 5 * 60_000;
 /// Verifying a longer range takes too long for a read that must not block.
 const INLINE_CHECK_MAX_BYTES: u64 = 2 << 20;
 
@@ -91,19 +85,11 @@ impl PartitionLog {
             return copy_range(range, request, |buffer, position| mapping.read_nowait(buffer, position)).ok()?;
         }
         let read = |buffer: &mut [u8], position| mapping.read_nowait(buffer, position);
-        let is_short = range.bytes.end - range.bytes.start <= INLINE_CHECK_MAX_BYTES;
-        if !(self.is_fresh(&mapping, &range) || is_short && range.is_intact(&read)) {
+        if range.bytes.end - range.bytes.start > INLINE_CHECK_MAX_BYTES || !range.is_intact(&read) {
             return None;
         }
         segment.record_mapped(range.bytes.end);
         Some(zero_copy_result(mapping.resident_window(range.bytes)?, range.next_offset, request))
-    }
-
-    /// Whether this process has verified and written `range` a moment ago, and it has not come back from the disk since.
-    fn is_fresh(&self, mapping: &SendMapping, BatchRange { first, .. }: &BatchRange) -> bool {
-        first.base_offset >= self.opened_end_offset
-            && first.max_timestamp.abs_diff(wall_ms()) <= FRESH_MS
-            && !mapping.has_read_from_disk()
     }
 
     /// Whether all batches of `range` were written in the leader epoch that the first one states. The receiver can then
@@ -183,7 +169,7 @@ impl PartitionLog {
             segment.record_mapped(range.bytes.end);
             // The window comes first, because it loads the whole range with one read from the disk.
             mapping.window(range.bytes.clone(), segment.size()).map(|window| {
-                let window = window.filter(|_| self.is_fresh(&mapping, &range) || range.is_intact(&read_file))?;
+                let window = window.filter(|_| range.is_intact(&read_file))?;
                 Some(zero_copy_result(window, range.next_offset, request))
             })
         };
