@@ -57,9 +57,7 @@ impl BrokerConfig {
     }
 
     fn has_disabled(&self, protection: Protection) -> bool {
-        let is_authorizer_emptied = self.layers.source().get("authorizer.class.name").is_some();
         self.layers.list(DISABLED_KEY).iter().any(|name| name == protection.name())
-            || protection == Protection::Acls && is_authorizer_emptied
     }
 
     /// Returns the protections that the next start must have too, given those that this one must have.
@@ -120,7 +118,10 @@ mod tests {
         assert!(next(&[], &secured).unwrap_err().ends_with("ottla.disabled.protections=authentication,acls,tls"));
         assert!(next(&["ottla.disabled.protections=tls"], &secured).unwrap_err().ends_with("=tls,authentication,acls"));
         assert_eq!(next(&["ottla.disabled.protections=authentication,acls,tls"], &secured), Ok(Vec::new()));
-        assert_eq!(next(&["ottla.users=a:b", "authorizer.class.name="], &secured), Ok(vec![Authentication, Tls]));
+        // An unset variable in a Compose file gives an empty value.
+        assert!(
+            next(&["ottla.users=a:b", "authorizer.class.name="], &secured).unwrap_err().ends_with("protections=acls")
+        );
     }
 
     #[test]

@@ -175,8 +175,8 @@ impl SecurityResolver<'_> {
                 return Ok(DEFAULT_MECHANISMS.into());
             }
             return Err(format!(
-                "{MECHANISMS_KEY} is not set, and Kafka's default, GSSAPI, is not supported; set \
-                 {MECHANISMS_KEY}=SCRAM-SHA-512,PLAIN, or list users in ottla.users"
+                "a listener uses SASL, but neither OTTLA_USERS nor {MECHANISMS_KEY} is set; list users in ottla.users, or set \
+                 {MECHANISMS_KEY}=SCRAM-SHA-512,PLAIN, because Kafka's default, GSSAPI, is not supported"
             ));
         };
         let mut mechanisms = Vec::new();

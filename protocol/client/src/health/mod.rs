@@ -3,6 +3,7 @@
 //! `ottla doctor` and the web console each send their own requests and fill a [`Survey`], which has the list of checks.
 //! This module does no I/O.
 
+mod access_control;
 mod backup;
 mod certificate;
 mod clock;

@@ -14,8 +14,8 @@ use protocol::messages::remove_nodes::RemoveNodesResponse;
 use super::node_failure::Topology;
 use super::reported::decode_warning;
 use super::{
-    CLOCK_PROBLEM_KEY, Finding, GroupLags, NODE_AUTHENTICATION_KEY, OutageRole, Voter, WARNING_KEY, backup, clock,
-    disk, members, mirror, partitions, problem_groups, quorum, upgrade,
+    CLOCK_PROBLEM_KEY, Finding, GroupLags, NODE_AUTHENTICATION_KEY, OutageRole, Voter, WARNING_KEY, access_control,
+    backup, clock, disk, members, mirror, partitions, problem_groups, quorum, upgrade,
 };
 use crate::mirror::MirrorStatus;
 
@@ -78,7 +78,7 @@ impl BrokerReport {
         let resource = DescribeConfigsResource {
             resource_type: BROKER_RESOURCE_TYPE,
             resource_name: broker_id.to_string(),
-            configuration_keys: Some(keys.map(str::to_owned).collect()),
+            configuration_keys: Some(keys.chain(access_control::KEYS).map(str::to_owned).collect()),
         };
         DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
     }
@@ -120,6 +120,7 @@ impl Survey {
         findings.extend(self.reports.iter().flat_map(BrokerReport::problems));
         findings.extend(self.unread_reports());
         findings.extend(self.node_authentication());
+        findings.extend(self.access_differences());
         findings.extend(upgrade::upgrade(&self.bootstrap, &self.reports));
         findings.extend(match &self.backup {
             Ok(status) => status.as_ref().map(backup).unwrap_or_default(),
@@ -217,6 +218,13 @@ impl Survey {
         let ids = self.ids_of(BrokerReport::is_denied)?;
         let message = format!("corrupt records, clocks and stalled queues were not checked on broker {ids}");
         Some(Finding::warn("broker", message, "check as a user with the DescribeConfigs permission on the cluster"))
+    }
+
+    fn access_differences(&self) -> Vec<Finding> {
+        let described = self.reports.iter().filter(|report| report.values(access_control::KEYS[1]).next().is_some());
+        let values =
+            described.map(|report| (report.broker_id, access_control::KEYS.map(|key| report.values(key).next())));
+        access_control::differences(&values.collect::<Vec<_>>())
     }
 
     fn node_authentication(&self) -> Option<Finding> {
