@@ -36,6 +36,10 @@ async fn damage_that_keeps_the_size_fails_health_marks_the_points_and_is_uploade
         assert_eq!(metric(&broker, "ottla_backup_problems"), 0.0);
         let mut states = point_states(&broker.address);
         assert!(states[..whole_count].iter().all(|state| state == "complete"), "{finder}: {states:?}");
+        let damaged_count = states.iter().filter(|state| *state == "damaged").count();
+        assert!(
+            run(&broker.address, "backup list -o json").contains(&format!(r#""damaged_points": {damaged_count},"#))
+        );
         states.dedup();
         assert_eq!(states, ["complete", "damaged", "complete"], "{finder}");
     }

@@ -54,6 +54,11 @@ impl Results {
 
     pub fn add(&mut self, result: Value, line: &str) -> Outcome {
         self.items.push(result);
+        self.add_detail(line)
+    }
+
+    /// Adds a line that only the text has.
+    pub fn add_detail(&self, line: &str) -> Outcome {
         if self.args.output == Format::Table { print_line(line) } else { Ok(()) }
     }
 

@@ -10,6 +10,7 @@ use toolkit::terminal_output::{OutputArgs, or_empty, print_as};
 struct ListedGeneration<'a> {
     generation: &'a str,
     restore_points: usize,
+    damaged_points: usize,
     oldest: Option<String>,
     newest: Option<String>,
     topics: Option<usize>,
@@ -35,10 +36,12 @@ pub(super) async fn list(archive: &Archive, output: OutputArgs) -> Outcome {
             Some(key) => archive.point(&key.to_string()).await.map_err(|error| add_failure(&mut outcome, error)).ok(),
             None => None,
         };
+        let damaged = archive.damaged_points(generation).await?;
         let time = |key: &PointKey| format_time(key.time_ms);
         listed.push(ListedGeneration {
             generation,
             restore_points: points.len(),
+            damaged_points: points.iter().filter(|key| damaged.contains(key.number)).count(),
             oldest: points.first().map(time),
             newest: points.last().map(time),
             topics: newest.as_ref().map(|point| point.topic_count),
@@ -51,7 +54,8 @@ pub(super) async fn list(archive: &Archive, output: OutputArgs) -> Outcome {
         eprintln!("{} has no backup", archive.bucket());
     }
     print_as(output, &listed, |listed| {
-        let mut table = Table::new(&["GENERATION", "POINTS", "OLDEST", "NEWEST", "TOPICS", "BYTES", "RESTORED-FROM"]);
+        let mut table =
+            Table::new(&["GENERATION", "POINTS", "OLDEST", "NEWEST", "TOPICS", "BYTES", "DAMAGED", "RESTORED-FROM"]);
         for row in listed {
             let (oldest, newest, source) =
                 (or_empty(row.oldest.as_ref()), or_empty(row.newest.as_ref()), or_empty(row.restored_from.as_ref()));
@@ -62,6 +66,7 @@ pub(super) async fn list(archive: &Archive, output: OutputArgs) -> Outcome {
                 newest,
                 or_empty(row.topics),
                 or_empty(row.size_bytes),
+                row.damaged_points.to_string(),
                 source,
             ]);
         }

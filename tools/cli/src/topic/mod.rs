@@ -17,7 +17,7 @@ use serde_json::json;
 use toolkit::admin::configs::{self, ResourceType};
 use toolkit::admin::topics::{self, BROKER_DEFAULT};
 use toolkit::admin::{delete_records, partial_queries};
-use toolkit::error::{Outcome, add_failure};
+use toolkit::error::{Failure, Outcome, add_failure};
 use toolkit::table::Table;
 use toolkit::terminal_output::{Format, OutputArgs, Results, commas, or_empty, print_as, print_result, print_text};
 use toolkit::value_parsers::config_entry;
@@ -433,6 +433,9 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
 
 async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
     let topic = cluster.topic_from_connected_broker(&args.name).await?;
+    if topic.is_internal {
+        return Err(Failure::Input(format!("topic {} is internal, so only the brokers delete its records", args.name)));
+    }
     let mut partitions: Vec<_> = topic.all_partitions().collect();
     if let Some(partition) = args.partition {
         partitions.retain(|topic_partition| topic_partition.partition == partition);

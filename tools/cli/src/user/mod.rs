@@ -222,17 +222,16 @@ async fn delete(cluster: &Cluster, names: &[String], keeps_acls: bool, results: 
             add_failure(&mut outcome, unknown_user_error(cluster, name, "delete the user").await);
             continue;
         }
-        let mut lines = vec![format!("deleted user {name}")];
+        results.add(serde_json::json!({ "name": name }), &format!("deleted user {name}"))?;
         if !keeps_acls {
-            remove_acls(cluster, name, &mut lines).await?;
+            remove_acls(cluster, name, results).await?;
         }
-        results.add(serde_json::json!({ "name": name }), &lines.join("\n"))?;
     }
     outcome
 }
 
-/// Keeps the next user of this name from inheriting the deleted one's rights, and describes that in `lines`.
-async fn remove_acls(cluster: &Cluster, name: &str, lines: &mut Vec<String>) -> Outcome {
+/// Keeps the next user of this name from inheriting the deleted one's rights.
+async fn remove_acls(cluster: &Cluster, name: &str, results: &Results) -> Outcome {
     let reason_to_keep = if static_users::names(cluster).await.iter().any(|known| known == name) {
         Some("OTTLA_USERS has a user of this name")
     } else if crate::acl::may_allow_everyone(cluster).await? {
@@ -250,7 +249,7 @@ async fn remove_acls(cluster: &Cluster, name: &str, lines: &mut Vec<String>) -> 
             "ottla: warning: kept the ACLs of {name}, because {reason}; to remove them, run `ottla acl remove {}`",
             ShellOperand(crate::acl::short_principal(&format!("User:{name}")))
         ),
-        None => lines.append(&mut removals),
+        None => removals.iter().try_for_each(|removal| results.add_detail(removal))?,
     }
     Ok(())
 }
