@@ -309,7 +309,7 @@ async fn join_cluster(
     health: &Arc<Health>,
 ) -> Result<JoinedBroker, BrokerError> {
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
-    let last_run = LastRun::resume(config)?;
+    let mut last_run = LastRun::resume(config)?;
     ballast::release_if_disk_is_full(config.data_dir());
     let needs_session = is_broker && config.membership.is_some();
     let kafka_handler = KafkaHandler::default();
@@ -324,12 +324,8 @@ async fn join_cluster(
     } else if is_new_dir {
         restore::note_pending(config)?;
     }
-    // Log an invalid dynamic setting and start with the static configuration. Failing would leave no way to fix the
-    // setting, because deleting it requires a running broker.
-    let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
-        error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
-        config.clone()
-    }));
+    let config = with_dynamic_settings(&source, config, &quorum);
+    last_run.check_retention(&config)?;
     let secrets = if config.membership.is_some() { config.peer_secrets() } else { Vec::new() };
     let peer_credentials =
         PeerCredentials::load(&config.inter_broker_security, secrets).map_err(BrokerError::Config)?;
@@ -380,6 +376,15 @@ async fn join_cluster(
         tokio::spawn(share_topic_rules(cluster, last_run.topic_rules.clone(), stopped));
     }
     Ok(JoinedBroker { broker, session, stop, kafka_handler, last_run })
+}
+
+/// Logs an invalid dynamic setting and returns the static configuration. Failing would leave no way to fix the setting, because
+/// deleting it requires a running broker.
+fn with_dynamic_settings(source: &ConfigSource, config: &BrokerConfig, quorum: &Quorum) -> Arc<BrokerConfig> {
+    Arc::new(source.resolve(&quorum.image(), config.node_id).unwrap_or_else(|problem| {
+        error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
+        config.clone()
+    }))
 }
 
 /// Waits until this broker is unfenced. One that `is_new` also waits for the others that are starting.

@@ -104,12 +104,26 @@ fn commands_that_would_skip_a_groups_records_are_refused_until_that_is_confirmed
     let filtered = r#"consume orders --group billing --filter value=="7" -n 1"#;
     assert_fails(address, filtered, "--commit-filtered");
     assert_fails(address, "topic delete __consumer_offsets", "first set its ottla.deletion.protection to false");
+    assert_fails(address, "config set --topic __consumer_offsets cleanup.policy=delete", "deleting its old records");
+    assert_fails(address, "config unset --topic __consumer_offsets cleanup.policy", "deleting its old records");
+    assert_fails(address, "topic purge __consumer_offsets", "is internal");
     assert_ne!(send(&broker.http_address(), "DELETE", "/api/topics/__consumer_offsets", "").status, 200);
 
     assert_eq!(run(address, "consume orders --group billing -n 1"), "4");
     assert_eq!(run(address, &format!("{filtered} --commit-filtered")), "7");
     run(address, "config set --topic __consumer_offsets ottla.deletion.protection=false");
     run(address, "topic delete __consumer_offsets");
+}
+
+#[test]
+fn forgotten_retention_setting_stops_the_start_unless_the_cluster_has_it() {
+    let mut broker = BrokerProcess::start(&["log.retention.hours=-1"]);
+    let log = refused_restart(&mut broker, &[]);
+    assert!(log.contains("was kept by log.retention.hours=-1") && log.contains("set log.retention.hours=168"), "{log}");
+    let mut broker = broker.restart();
+    run(&broker.address, "config set --brokers log.retention.ms=-1");
+    broker.stop();
+    BrokerProcess::start(&[&format!("log.dirs={}", broker.data_dir().display())]);
 }
 
 #[test]
@@ -147,7 +161,7 @@ fn replaced_password_and_deleted_user_open_nothing() {
     run_with_input(address, &format!("user apply -f - {admin}"), user);
     assert!(!logs_in("SCRAM-SHA-256", "leaked") && !logs_in("PLAIN", "leaked") && logs_in("SCRAM-SHA-256", "replaced"));
 
-    assert!(run(address, &format!("user delete bob {admin}")).contains("remove ACL: allow bob read topic:salaries"));
+    assert!(run(address, &format!("user delete bob {admin}")).ends_with("\nremove ACL: allow bob read topic:salaries"));
     assert!(!run(address, &format!("acl list {admin}")).contains("bob"));
 }
 
@@ -177,13 +191,11 @@ fn http_login_from_another_machine_needs_tls_if_kafka_clients_use_it() {
 
 #[tokio::test]
 async fn flipped_bit_reaches_no_reader_and_is_remembered_after_a_restart() {
-    // The scrubber would find the damage by itself.
-    let mut broker = BrokerProcess::start(&["ottla.log.scrub.bytes.per.second=0"]);
+    // The scrubber would find the damage by itself, and the cache has an intact copy.
+    let broker = BrokerProcess::start(&["ottla.log.scrub.bytes.per.second=0", "ottla.tail.cache.bytes=0"]);
     for number in 0..4 {
         run_with_input(&broker.address, "produce orders", &format!("{number} amount=100 {}", "x".repeat(40_000)));
     }
-    broker.stop();
-    let broker = broker.restart();
     let segment = broker.data_dir().join("orders-0/00000000000000000000.log");
     let position = fs::read(&segment).unwrap().windows(9).position(|bytes| bytes == b"2 amount=").unwrap() + 9;
     fs::OpenOptions::new().write(true).open(&segment).unwrap().write_all_at(b"9", position as u64).unwrap();

@@ -1,5 +1,5 @@
-//! The file in which a node tells its next run what that must not lose by a slip: its protections and topic rules, the time,
-//! and the knowledge of corrupt records.
+//! The file in which a node tells its next run what that must not lose by a slip: its protections, retention and topic rules,
+//! the time, and the knowledge of corrupt records.
 //!
 //! The file holds no data, so a node also starts without it, or on a disk that refuses to write it.
 
@@ -32,12 +32,13 @@ pub(super) struct LastRun {
     /// The latest time that the node trusted.
     pub(super) time_ms: Option<i64>,
     protections: Vec<Protection>,
+    retention: BTreeMap<String, String>,
     pub(super) topic_rules: BTreeMap<String, String>,
     corrupt: Vec<CorruptOffset>,
 }
 
 impl LastRun {
-    /// Reads the file, and checks that `config` has the protections in it.
+    /// Reads the file, and checks that `config` has the protections in it. A bucket may be written next.
     pub(super) fn resume(config: &BrokerConfig) -> Result<LastRun, BrokerError> {
         // If the directory is unusable, opening it says why.
         let content = foundation::memory::blocking(|| file_io::read_file(&OsDisk, &path(config)));
@@ -46,6 +47,12 @@ impl LastRun {
             protections: config.continue_protections(&last.protections).map_err(BrokerError::Config)?,
             ..last
         })
+    }
+
+    /// Checks that `config`, which includes the dynamic settings, shortens no retention by omission.
+    pub(super) fn check_retention(&mut self, config: &BrokerConfig) -> Result<(), BrokerError> {
+        self.retention = config.continue_retention(&self.retention).map_err(BrokerError::Config)?;
+        Ok(())
     }
 
     /// Saves this run's protections before any client relies on them, and keeps the file current until `stop` changes.
@@ -98,12 +105,13 @@ impl LastRun {
             let key = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
             Some(CorruptOffset { key, offset: words.next()?.parse().ok()? })
         };
-        let rule = |value: &str| value.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let setting = |value: &str| value.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
         let is_listed = |protection: &Protection| values("protection").any(|name| name == protection.name());
         LastRun {
             time_ms: values("time.ms").find_map(|value| value.parse().ok()),
             protections: Protection::ALL.into_iter().filter(is_listed).collect(),
-            topic_rules: ordered::map(values("rule").filter_map(rule)),
+            retention: ordered::map(values("retention").filter_map(setting)),
+            topic_rules: ordered::map(values("rule").filter_map(setting)),
             corrupt: values("corrupt").filter_map(corrupt_offset).collect(),
         }
     }
@@ -113,8 +121,9 @@ impl LastRun {
         let protections = self.protections.iter().map(|protection| format!("protection={}\n", protection.name()));
         let corrupt =
             self.corrupt.iter().map(|CorruptOffset { key, offset }| format!("corrupt={} {} {offset}\n", key.0, key.1));
+        let retention = self.retention.iter().map(|(key, value)| format!("retention={key}={value}\n"));
         let rules = self.topic_rules.iter().map(|(key, value)| format!("rule={key}={value}\n"));
-        time.into_iter().chain(protections).chain(rules).chain(corrupt).collect()
+        time.into_iter().chain(protections).chain(retention).chain(rules).chain(corrupt).collect()
     }
 }
 
@@ -144,7 +153,8 @@ mod tests {
         let corrupt = vec![CorruptOffset { key: (protocol::Uuid([7; 16]), 2), offset: 700 }];
         let topic_rules = ordered::map([("ottla.topic.name.pattern".to_owned(), "a=.+".to_owned())]);
         let protections = vec![Protection::Acls, Protection::BackupEncryption];
-        let run = LastRun { time_ms: Some(5), protections, topic_rules, corrupt };
+        let retention = ordered::map([("log.retention.ms".to_owned(), "-1".to_owned())]);
+        let run = LastRun { time_ms: Some(5), protections, retention, topic_rules, corrupt };
         assert_eq!(LastRun::parse(&run.to_text()), run);
         assert_eq!(LastRun::parse(&run.to_text().replace("=5", "=\0")), LastRun { time_ms: None, ..run });
     }

@@ -3,5 +3,6 @@
 mod conflicts;
 pub(super) mod controller_access;
 mod ineffective_security;
+mod long_retention;
 mod node_security;
 mod warnings;

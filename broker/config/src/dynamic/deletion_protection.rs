@@ -44,17 +44,21 @@ pub fn check_unprotected(broker: &BrokerConfig, image: &Image, topic: &str) -> R
 /// # Errors
 /// `POLICY_VIOLATION`, with the remedy in the message.
 pub fn check_internal_topic_deletion(image: &Image, topic: &str) -> Result<(), ApiError> {
+    check_internal_topic(image, topic, "deleting it")
+}
+
+fn check_internal_topic(image: &Image, topic: &str, action: &str) -> Result<(), ApiError> {
     if !is_internal(topic) || image.topic_configs(topic).is_some_and(|configs| configs.contains_key(KEY)) {
         return Ok(());
     }
     let message = format!(
-        "Topic '{topic}' is internal, and deleting it would lose the offsets or transactions of all clients. To delete it \
+        "Topic '{topic}' is internal, and {action} would lose the offsets or transactions of all clients. To do that \
          anyway, first set its {KEY} to false."
     );
     Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message))
 }
 
-/// Checks that new settings delete no more of a protected topic than the old ones. That holds for the request that lifts
+/// Checks that new settings delete no more of a protected or internal topic than the old ones. That holds for the request that lifts
 /// the protection too, so that one slip is never enough.
 ///
 /// # Errors
@@ -66,6 +70,12 @@ pub fn check_protected_retention(
     overrides: &BTreeMap<String, String>,
 ) -> Result<(), ApiError> {
     let old = broker.topic_config(image.topic_configs(topic));
+    let new = broker.topic_config(Some(&Arc::new(overrides.clone())));
+    let is_lower = |new: Option<u64>, old: Option<u64>| new.unwrap_or(u64::MAX) < old.unwrap_or(u64::MAX);
+    let is_shorter = is_lower(new.retention_ms, old.retention_ms) || is_lower(new.retention_bytes, old.retention_bytes);
+    if new.delete && (!old.delete || is_shorter) {
+        check_internal_topic(image, topic, "deleting its old records")?;
+    }
     if !old.is_protected {
         return Ok(());
     }
@@ -73,8 +83,6 @@ pub fn check_protected_retention(
     if !overrides.contains_key(KEY) {
         return Err(refusal(topic, "that setting cannot be omitted or unset"));
     }
-    let new = broker.topic_config(Some(&Arc::new(overrides.clone())));
-    let is_lower = |new: Option<u64>, old: Option<u64>| new.unwrap_or(u64::MAX) < old.unwrap_or(u64::MAX);
     let deletes_more = [
         ("cleanup.policy", new.compact && !old.compact || new.delete && !old.delete),
         ("retention.ms", is_lower(new.retention_ms, old.retention_ms)),
