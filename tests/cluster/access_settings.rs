@@ -7,7 +7,8 @@ use crate::test_cluster::TestCluster;
 #[test]
 fn doctor_names_the_broker_that_allows_more_than_the_others() {
     let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let mut nodes = TestCluster::start(3, &[authorizer, "super.users=User:ANONYMOUS"]);
+    let secret = "ottla.cluster.secret=0123456789abcdef0123456789abcdef";
+    let mut nodes = TestCluster::start(3, &[authorizer, "super.users=User:ANONYMOUS", secret]);
     let address = nodes.up[&1].address.clone();
     assert!(!run(&address, "doctor --read-only").contains("unlike the others"));
     for (settings, problem) in [

@@ -192,7 +192,7 @@ fn http_login_from_another_machine_needs_tls_if_kafka_clients_use_it() {
 #[tokio::test]
 async fn flipped_bit_reaches_no_reader_and_is_remembered_after_a_restart() {
     // The scrubber would find the damage by itself, and the cache has an intact copy.
-    let broker = BrokerProcess::start(&["ottla.log.scrub.bytes.per.second=0", "ottla.tail.cache.bytes=0"]);
+    let mut broker = BrokerProcess::start(&["ottla.log.scrub.bytes.per.second=0", "ottla.tail.cache.bytes=0"]);
     for number in 0..4 {
         run_with_input(&broker.address, "produce orders", &format!("{number} amount=100 {}", "x".repeat(40_000)));
     }
@@ -211,6 +211,8 @@ async fn flipped_bit_reaches_no_reader_and_is_remembered_after_a_restart() {
     assert_eq!((fetch(0).await, fetch(2).await), ((ErrorCode::NONE, 2), (ErrorCode::KAFKA_STORAGE_ERROR, 0)));
     let last_run = broker.data_dir().join("ottla-last-run");
     wait_until("the damage is recorded", || fs::read_to_string(&last_run).unwrap().contains("corrupt="));
+    // The recovery after a crash would find the damage by itself.
+    broker.stop();
     let broker = broker.restart();
     assert_eq!(metric(&broker, "ottla_partitions_corrupt"), 1.0);
 }

@@ -214,6 +214,8 @@ fn draw_settings(random: &mut Rng, expires_points: bool) -> Vec<String> {
         format!("ottla.metadata.snapshot.interval.entries={}", pick(&[10, 40, 10_000])),
         format!("log.segment.delete.delay.ms={}", pick(&[0, 5_000])),
         format!("log.retention.check.interval.ms={}", pick(&[1_000, 10_000])),
+        // A node that had `compact` by mistake refuses to start if the setting is just removed.
+        "log.cleanup.policy=delete".to_owned(),
         format!("log.roll.ms={}", pick(&[3_000, 15_000, 600_000])),
         format!("log.index.interval.bytes={}", pick(&[256, 4_096])),
         format!("leader.imbalance.check.interval.seconds={}", pick(&[10, 300])),
