@@ -21,6 +21,9 @@ pub(crate) enum Lane {
     /// These checks run one at a time, alongside compilation. They mostly download or wait, need no broker and are not
     /// timing-sensitive.
     Background,
+    /// The shipped build ends with a long step on one thread. It gets a quarter of the CPU time from the start, so that this
+    /// step runs while the integration tests wait.
+    ShippedBuild,
     /// These checks only compute. They run one at a time at the lowest priority, on the CPU time that the tests leave
     /// idle.
     LowPriority,
@@ -93,7 +96,7 @@ const CHECKS: &[CheckSpec] = &[
         name: "fmt",
         command: &["cargo", "fmt", "--all", "--check"],
         needs: &["rustfmt"],
-        budget_s: 30,
+        budget_s: 45,
         lane: Lane::Compile,
         schedule: Schedule::Quick,
     },
@@ -101,7 +104,7 @@ const CHECKS: &[CheckSpec] = &[
         name: "tidy",
         command: &["cargo", "xtask", "tidy"],
         needs: &["git"],
-        budget_s: 30,
+        budget_s: 60,
         lane: Lane::Compile,
         schedule: Schedule::Quick,
     },
@@ -117,7 +120,7 @@ const CHECKS: &[CheckSpec] = &[
         name: COMPILE,
         command: &["cargo", "test", "--locked", "--workspace", "--no-run", "--lib", "--bins", "--test=*"],
         needs: &[],
-        budget_s: 1300,
+        budget_s: 1800,
         lane: Lane::Compile,
         schedule: Schedule::Default,
     },
@@ -221,7 +224,7 @@ const CHECKS: &[CheckSpec] = &[
         name: "simulation",
         command: &[RUST_TESTS, "--workspace", "--test=seeds"],
         needs: &[],
-        budget_s: 600,
+        budget_s: 1500,
         lane: Lane::LowPriority,
         schedule: Schedule::Default,
     },
@@ -266,6 +269,14 @@ const CHECKS: &[CheckSpec] = &[
         budget_s: 3600,
         lane: Lane::Exclusive,
         schedule: Schedule::Long("each mutant needs its own build, and the tests that they check seldom change"),
+    },
+    CheckSpec {
+        name: "migration",
+        command: &[RUST_TESTS, "--workspace", "--test=migration"],
+        needs: &["java", "mvn"],
+        budget_s: 240,
+        lane: Lane::Shared,
+        schedule: Schedule::Long("restarts Apache Kafka several times, and `oracles` also has it read Ottla's files"),
     },
     CheckSpec {
         name: "image-arm",
@@ -390,7 +401,8 @@ fn broker(is_full_run: bool) -> BrokerBinary {
         (paths::target().join("debug/ottla"), &["cargo", "build-dev", "--locked"][..], &[][..])
     };
     let schedule = Schedule::Full("builds the shipped binary");
-    let spec = CheckSpec { name: BUILD, command, needs, budget_s: 2400, lane: Lane::LowPriority, schedule };
+    let lane = if is_full_run { Lane::ShippedBuild } else { Lane::Compile };
+    let spec = CheckSpec { name: BUILD, command, needs, budget_s: 3200, lane, schedule };
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
 }
 
@@ -490,8 +502,8 @@ mod tests {
 
     /// A row with a misspelt check would keep its tests from running anywhere.
     #[test]
-    fn every_check_that_owns_rust_tests_is_in_a_full_run() {
-        let checks = checks(Tier::Full, &[]).expect("the check table loads");
+    fn every_check_that_owns_rust_tests_exists() {
+        let checks = checks(Tier::Long, &[]).expect("the check table loads");
         for (owner, _) in crate::test::rust_tests::owners() {
             assert!(checks.iter().any(|check| check.name == owner), "no check is named {owner}");
         }

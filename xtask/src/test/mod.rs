@@ -1,7 +1,7 @@
 //! `cargo xtask test`: runs the checks. The default run needs only Rust, a C compiler and git, and CI adds `--full`.
 //!
-//! The tests are compiled first, in parallel with checks that only download or wait. The integration tests and the
-//! client suites then run side by side, while the shipped build and the simulation use the CPU time that they leave.
+//! The tests are compiled first, in parallel with the shipped build and with checks that only download or wait. The
+//! integration tests and the client suites then run side by side, while the simulations use the CPU time that they leave.
 //! Timing-sensitive checks run last, alone.
 //!
 //! Output goes to `target/test-logs`. The terminal shows one line per check, a summary with the slowest items, and the
@@ -19,7 +19,6 @@ mod summary;
 use crate::paths;
 use crate::process::is_installed;
 use checks::{Check, Lane, Tier};
-use std::collections::VecDeque;
 use std::panic::resume_unwind;
 use std::sync::{Mutex, OnceLock};
 use std::thread::ScopedJoinHandle;
@@ -70,10 +69,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     std::fs::create_dir_all(&logs).map_err(|e| format!("{}: {e}", logs.display()))?;
 
     let started = Instant::now();
-    let in_lane = |lane: Lane| -> Vec<&Check> { checks.iter().filter(|check| check.lane == lane).collect() };
-    let mut results = run_concurrently([in_lane(Lane::Compile), in_lane(Lane::Background)]);
-    results.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), in_lane(Lane::LowPriority)));
-    results.extend(in_lane(Lane::Exclusive).into_iter().map(run_one));
+    let mut results = run_lanes(&checks);
     retry::run(&checks, &mut results);
     let outcome = summary::print(&results, started.elapsed());
     if tier == Tier::Standard && wanted.is_empty() && changed_since.is_none() {
@@ -109,42 +105,40 @@ fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Runs several lists of checks (lanes) concurrently. The checks within one list run sequentially.
-fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult> {
-    std::thread::scope(|scope| {
-        let lanes = lanes.map(|lane| scope.spawn(|| lane.into_iter().map(run_one).collect::<Vec<_>>()));
-        lanes.into_iter().flat_map(join).collect()
-    })
-}
-
-/// Runs the `shared` checks and the client suites, at most two at a time, because more cause timeouts on a small
-/// machine. The build that the client suites need runs alongside the `shared` checks. The other `low_priority` checks follow
-/// those, so that they use the core that the build's last step leaves idle.
-fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Check>) -> Vec<CheckResult> {
-    let (build, low_priority): (Vec<_>, Vec<_>) =
-        low_priority.into_iter().partition(|check| check.name == checks::BUILD);
-    let build_failed = OnceLock::new();
-    let queue = Mutex::new(VecDeque::from(clients));
-    let next = || queue.lock().ok().and_then(|mut queue| queue.pop_front());
+/// Runs each lane's checks in order. At most two of the shared checks and client suites run at a time, because more cause
+/// timeouts on a small machine.
+fn run_lanes(checks: &[Check]) -> Vec<CheckResult> {
+    let in_lane = |lane: Lane| checks.iter().filter(move |check| check.lane == lane);
+    let run_lane = |lane: Lane| in_lane(lane).map(run_one).collect::<Vec<_>>();
+    let (clients, has_broker) = (Mutex::new(in_lane(Lane::Client)), OnceLock::new());
     let run_clients = || {
-        std::iter::from_fn(next).map(|check| match build_failed.wait() {
-            true => CheckResult::skipped(&check.name, &format!("{} failed", checks::BUILD)),
-            false => run_one(check),
-        })
+        let run = |check: &Check| match has_broker.wait() {
+            true => run_one(check),
+            false => CheckResult::skipped(&check.name, &format!("{} failed", checks::BUILD)),
+        };
+        std::iter::from_fn(|| clients.lock().ok()?.next()).map(run).collect::<Vec<_>>()
     };
-    std::thread::scope(|scope| {
-        let built = scope.spawn(|| {
-            let results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
-            build_failed.get_or_init(|| results.iter().any(CheckResult::is_failure));
+    let is_failed_build = |result: &CheckResult| result.name == checks::BUILD && result.is_failure();
+    let mut results = std::thread::scope(|scope| {
+        let shipped = scope.spawn(|| run_lane(Lane::ShippedBuild));
+        let background = scope.spawn(|| run_lane(Lane::Background));
+        let mut results = run_lane(Lane::Compile);
+        results.extend(join(background));
+        let (has_failed, has_broker) = (results.iter().any(is_failed_build), &has_broker);
+        let first_clients = scope.spawn(move || {
+            let mut results = join(shipped);
+            has_broker.get_or_init(|| !has_failed && !results.iter().any(is_failed_build));
+            results.extend(run_clients());
             results
         });
-        let first_clients = scope.spawn(|| run_clients().collect());
-        let mut results: Vec<CheckResult> = shared.into_iter().map(run_one).collect();
-        let computed = scope.spawn(|| low_priority.into_iter().map(run_one).collect());
-        let lanes = [built, computed, first_clients, scope.spawn(|| run_clients().collect())];
-        results.extend(lanes.into_iter().flat_map(join));
+        let computed = scope.spawn(|| run_lane(Lane::LowPriority));
+        results.extend(run_lane(Lane::Shared));
+        results.extend(run_clients());
+        results.extend([first_clients, computed].into_iter().flat_map(join));
         results
-    })
+    });
+    results.extend(run_lane(Lane::Exclusive));
+    results
 }
 
 fn run_one(check: &Check) -> CheckResult {

@@ -1,6 +1,6 @@
 //! Runs one check with a timeout, logs its output and collects its results.
 
-use super::checks::{BUILD, Check, Lane};
+use super::checks::{Check, Lane};
 use super::rust_tests::{self, TestCase};
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
@@ -56,10 +56,9 @@ fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
     }
     let (program, args) = words.split_first().ok_or("an empty command")?;
     let mut command = Command::new(program);
-    if check.lane == Lane::LowPriority {
+    if matches!(check.lane, Lane::ShippedBuild | Lane::LowPriority) {
         command = Command::new("nice");
-        // The client suites wait for the build, so it goes before the others.
-        command.args(["-n", if check.name == BUILD { "14" } else { "19" }]).arg(program);
+        command.args(["-n", if check.lane == Lane::ShippedBuild { "5" } else { "19" }]).arg(program);
     }
     command.args(args).envs(check.env.iter().map(|(key, value)| (key, value))).current_dir(paths::root());
     // Do not pass the C build flags that Cargo sets for this workspace on to scripts.
