@@ -7,7 +7,7 @@ use test_support::binary_under_test::ottla;
 use test_support::clock_shim::ShiftedClock;
 use test_support::partition_reader::read_partition;
 use test_support::supervisor::{Node, Supervisor, request};
-use test_support::topics::now_ms;
+use test_support::topics::{current_record_of_size, now_ms};
 
 use crate::one_partition::{self, RECORD_BYTES, TOPIC, offsets, produce, run, until_logged, until_state};
 
@@ -235,6 +235,21 @@ async fn retention_defaults_of_one_node_remove_nothing_whether_it_follows_or_lea
     nodes.wait_until_healthy().await;
     await_retention_checks(&mut nodes, "as-leader", 2).await;
     assert_eq!(offsets(&mut nodes, TOPIC).await, 0..end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_state_no_retention_time_do_not_outvote_one_that_keeps_everything() {
+    let mut nodes = one_partition::prepare(&SETTINGS);
+    nodes.node(3).settings.push("log.retention.hours=-1".to_owned());
+    one_partition::start(&mut nodes).await;
+    until_logged(&mut nodes, 1, "another broker has other retention defaults").await;
+    let mut producer = Producer::idempotent(&nodes.client().await, Codec::None).await.unwrap();
+    for _ in 0..3 {
+        let old = OutgoingRecord { timestamp_ms: 1_000, ..current_record_of_size(600_000) };
+        producer.send(TOPIC, 0, &[old]).await.unwrap();
+    }
+    await_retention_checks(&mut nodes, "probe", 1).await;
+    assert_eq!(offsets(&mut nodes, TOPIC).await, 0..3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

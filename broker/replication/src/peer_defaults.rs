@@ -21,6 +21,7 @@ const BYTES_KEY: &str = "log.retention.bytes";
 const TIME_KEYS: [(&str, u64); 3] =
     [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
 pub(super) const BROKER_RESOURCE: i8 = 4;
+const DEFAULT_SOURCE: i8 = 5;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long an answer holds, unless that broker restarts or this one's defaults change.
 const EQUAL_ANSWER_LIFETIME: Duration = Duration::from_secs(300);
@@ -32,6 +33,8 @@ struct Answer {
     broker_epoch: i64,
     own: RetentionDefaults,
     theirs: RetentionDefaults,
+    /// Whether no setting gives that broker its retention time.
+    is_age_omitted: bool,
     at: Instant,
 }
 
@@ -63,16 +66,20 @@ fn own_defaults(cluster: &Cluster) -> RetentionDefaults {
 }
 
 fn publish(cluster: &Cluster, answers: &BTreeMap<i32, Answer>) {
-    let image = cluster.image();
+    let (image, own) = (cluster.image(), own_defaults(cluster));
+    // A broker that states no retention time may have lost the setting together with its disk, and so outvotes nobody.
+    let stated = answers.iter().filter(|(id, _)| image.broker(**id).is_some()).map(|(_, answer)| answer.theirs.age_ms);
+    let longest_ms = stated.chain([own.age_ms]).max_by_key(|age_ms| age_ms.unwrap_or(u64::MAX)).flatten();
     let others = image.brokers().filter(|broker| broker.broker_id != cluster.node_id());
     let others = others.filter_map(|broker| match answers.get(&broker.broker_id) {
+        Some(answer) if answer.is_age_omitted => {
+            Some((broker.broker_id, RetentionDefaults { age_ms: longest_ms, ..answer.theirs }))
+        }
         Some(answer) => Some((broker.broker_id, answer.theirs)),
         // A running broker answers soon. Until then it counts as one that keeps everything.
         None => (!broker.fenced).then(|| (broker.broker_id, RetentionDefaults::default())),
     });
-    cluster
-        .partitions()
-        .set_retention_defaults(KnownDefaults { own: own_defaults(cluster), others: others.collect_map() });
+    cluster.partitions().set_retention_defaults(KnownDefaults { own, others: others.collect_map() });
 }
 
 async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {
@@ -85,7 +92,9 @@ async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {
         if last.is_some_and(|last| last.at.elapsed() < lifetime(last)) {
             continue;
         }
-        let Ok(Some(theirs)) = timeout(REQUEST_TIMEOUT, ask(cluster, &image, broker_id)).await else { continue };
+        let Ok(Some((theirs, is_age_omitted))) = timeout(REQUEST_TIMEOUT, ask(cluster, &image, broker_id)).await else {
+            continue;
+        };
         if theirs != own && last.is_none_or(|last| last.theirs != theirs) {
             warn!(
                 broker_id,
@@ -93,11 +102,13 @@ async fn ask_all(cluster: &Cluster, answers: &mut BTreeMap<i32, Answer>) {
                  all brokers the same log.retention.*, {POLICY_KEY} and {LIMIT_KEY}"
             );
         }
-        answers.insert(broker_id, Answer { broker_epoch: broker.epoch, own, theirs, at: Instant::now() });
+        answers
+            .insert(broker_id, Answer { broker_epoch: broker.epoch, own, theirs, is_age_omitted, at: Instant::now() });
     }
 }
 
-async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Option<RetentionDefaults> {
+/// Returns a broker's defaults, and whether it omits the retention time.
+async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Option<(RetentionDefaults, bool)> {
     let keys = TIME_KEYS.iter().map(|(key, _)| *key).chain([POLICY_KEY, LIMIT_KEY, BYTES_KEY]);
     let resource = DescribeConfigsResource {
         resource_type: BROKER_RESOURCE,
@@ -111,11 +122,14 @@ async fn ask(cluster: &Cluster, image: &Image, broker_id: i32) -> Option<Retenti
         // A negative number means no limit.
         let limit = |text: &str| text.trim().parse::<u64>().ok();
         let age = TIME_KEYS.iter().find_map(|(key, unit_ms)| Some((value(key)?, *unit_ms)));
-        RetentionDefaults {
+        let mut time_configs =
+            result.configs.iter().filter(|config| TIME_KEYS.iter().any(|(key, _)| *key == config.name));
+        let defaults = RetentionDefaults {
             compacts: value(POLICY_KEY).is_some_and(|policy| policy.contains("compact")),
             age_ms: age.and_then(|(text, unit_ms)| Some(limit(text)?.saturating_mul(unit_ms))),
             size_bytes: value(BYTES_KEY).and_then(limit),
             total_limit: value(LIMIT_KEY).and_then(VolumeShare::parse),
-        }
+        };
+        (defaults, time_configs.all(|config| config.config_source == DEFAULT_SOURCE))
     })
 }
