@@ -139,11 +139,16 @@ fn secured_directory_is_served_without_a_login_only_on_request() {
 
 #[test]
 fn acls_are_not_ignored_on_a_directory_that_does_not_remember_its_settings() {
-    let mut broker = BrokerProcess::start(&SECURED);
-    run(&broker.address, &format!("acl allow bob read topic:salaries {}", login(&broker, "alice", "PLAIN", "secret")));
-    fs::remove_file(broker.data_dir().join("ottla-last-run")).unwrap();
-    let log = refused_restart(&mut broker, &["listeners=PLAINTEXT://:0"]);
-    assert!(log.contains("ACLs would not be enforced"), "{log}");
+    for settings in [&["listeners=PLAINTEXT://:0"][..], &[SECURED[0], SECURED[1], "authorizer.class.name="]] {
+        let mut broker = BrokerProcess::start(&SECURED);
+        run(
+            &broker.address,
+            &format!("acl allow bob read topic:salaries {}", login(&broker, "alice", "PLAIN", "secret")),
+        );
+        fs::remove_file(broker.data_dir().join("ottla-last-run")).unwrap();
+        let log = refused_restart(&mut broker, settings);
+        assert!(log.contains("ACLs would not be enforced"), "{log}");
+    }
 }
 
 #[test]

@@ -39,10 +39,7 @@ impl AuthorizerConfig {
         let source = layers.source();
         let text = |key| layers.value(key).map(|value| value.to_string()).unwrap_or_default();
         let accounts = Some(&source.accounts).filter(|accounts| accounts.enables_secure_defaults);
-        let is_enabled = match source.get("authorizer.class.name") {
-            Some(setting) => !setting.value.trim().is_empty(),
-            None => accounts.is_some(),
-        };
+        let is_enabled = !text("authorizer.class.name").trim().is_empty();
         let (everyone_key, super_users_key) = ("allow.everyone.if.no.acl.found", "super.users");
         let allow_everyone_if_no_acl_found = layers.value(everyone_key) == Some(Value::Boolean(true));
         if !is_enabled {

@@ -43,7 +43,7 @@ impl Protection {
 }
 
 impl BrokerConfig {
-    fn has_protection(&self, protection: Protection) -> bool {
+    pub fn has_protection(&self, protection: Protection) -> bool {
         let resolver = SecurityResolver { layers: &self.layers, certificates: None };
         match protection {
             Protection::Authentication => {
@@ -115,6 +115,8 @@ mod tests {
             |settings: &[&str], earlier: &[Protection]| BrokerConfig::for_tests(settings).continue_protections(earlier);
         let secured = next(&["ottla.users=a:b"], &[]).unwrap();
         assert_eq!(secured, [Authentication, Acls, Tls]);
+        // `ottla doctor` compares the brokers by this value.
+        assert_eq!(BrokerConfig::for_tests(&["ottla.users=a:b"]).layers.list("authorizer.class.name").len(), 1);
         assert!(next(&[], &secured).unwrap_err().ends_with("ottla.disabled.protections=authentication,acls,tls"));
         assert!(next(&["ottla.disabled.protections=tls"], &secured).unwrap_err().ends_with("=tls,authentication,acls"));
         assert_eq!(next(&["ottla.disabled.protections=authentication,acls,tls"], &secured), Ok(Vec::new()));

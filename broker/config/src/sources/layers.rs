@@ -11,6 +11,7 @@ use crate::keys::key::{ConfigKey, UpdateMode, Value};
 use crate::keys::key_table;
 use crate::keys::per_listener::listener_key;
 use crate::memory_limits;
+use crate::security::authz::AUTHORIZER_SETTING;
 use crate::values::byte_size::parse_size;
 use crate::values::list::split_list;
 
@@ -35,7 +36,7 @@ pub struct Layers {
     /// Dynamic cluster-wide defaults.
     dynamic_default: BTreeMap<String, String>,
     static_config: ConfigSource,
-    /// Defaults that depend on the machine and the number of nodes.
+    /// Defaults that depend on the machine, the number of nodes, and whether there are users.
     derived_defaults: BTreeMap<&'static str, String>,
 }
 
@@ -53,6 +54,8 @@ impl Layers {
         let mut derived_defaults =
             memory_limits::defaults(memory_limits::memory_bytes(configured, source.cgroup_bytes));
         derived_defaults.extend(source.cluster_defaults());
+        let authorizer = AUTHORIZER_SETTING.split_once('=').filter(|_| source.accounts.enables_secure_defaults);
+        derived_defaults.extend(authorizer.map(|(key, class)| (key, class.to_owned())));
         Layers {
             dynamic_broker: BTreeMap::new(),
             dynamic_default: BTreeMap::new(),
