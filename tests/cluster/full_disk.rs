@@ -363,6 +363,8 @@ async fn start_with_leader_at_the_tiered_end(dir: &Path) -> (TestCluster, String
     let address = nodes.up[&SMALL_DISK_NODE].address.clone();
     create_partition(&nodes, &[1]).await;
     run(&address, &format!("config set --topic {TOPIC} remote.storage.enable=true"));
+    // The cluster's first restore point could otherwise make a slice of three records, and leave the fourth as a tail.
+    run(&address, "backup now");
     produce(&nodes, 4).await;
     run(&address, "backup now");
     reassign(&address, TOPIC, &[SMALL_DISK_NODE, 1, 3]);

@@ -127,9 +127,8 @@ impl LastRun {
     }
 }
 
-/// Refuses to serve data that has ACLs without them, unless only this machine can connect and nobody logs in.
-/// This covers the directories whose file knows nothing of
-/// that yet, such as a restored cluster's or a replaced node's.
+/// Refuses to serve data that has ACLs without them, unless only this machine can connect and nobody logs in. This covers
+/// the directories whose file knows nothing of that yet, such as a restored cluster's or a replaced node's.
 fn check_stored_acls(config: &BrokerConfig, image: &Image) -> Result<(), BrokerError> {
     let is_local = config.listeners.iter().all(|listener| listener.is_loopback_only());
     if image.acl_count() == 0 || is_local && !config.has_protection(Protection::Authentication) {
