@@ -139,13 +139,12 @@ const GATE_THRESHOLDS: &[PerfTarget] = &[
     ratio_target(w::LARGE_BATCHES, MbPerSecond, Ottla, Baseline, AtLeast(0.35)),
     ratio_target(w::LARGE_BATCHES, CpuSecondsPerGb, Ottla, Baseline, AtMost(2.3)),
     ratio_target(w::SMALL_REQUESTS, RequestsPerSecond, Ottla, Baseline, AtLeast(0.4)),
-    // The baseline sends without verifying checksums, which is two fifths of the broker's work.
-    ratio_target(w::CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.36)),
-    ratio_target(w::CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(3.5)),
+    ratio_target(w::CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.5)),
+    ratio_target(w::CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(1.85)),
     // The next three thresholds are looser, because they are measured in three very short rounds. The last one also
     // depends on the disk.
-    ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.28)),
-    ratio_target(w::DAPR_CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(4.9)),
+    ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.4)),
+    ratio_target(w::DAPR_CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(2.4)),
     ratio_target(w::DURABLE_DEFAULT_BATCHES, MbPerSecond, Ottla, Baseline, AtLeast(0.25)),
 ];
 
