@@ -73,7 +73,7 @@ fn node_that_starts_twice_with_its_clock_far_ahead_expires_nothing() {
     broker.stop();
     clock.set_days_ahead(30);
     let broker = broker.restart().restart();
-    // Retention by size goes on, and shows that the checks have run.
+    // Retention by size continues, and shows that the checks have run.
     run(&broker.address, "topic create probe -c retention.bytes=2 -c segment.bytes=1048576");
     for _ in 0..2 {
         run_with_input(&broker.address, "produce probe", &"x".repeat(600_000));

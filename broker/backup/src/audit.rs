@@ -117,8 +117,8 @@ impl Backup {
 
     /// Reports that the restore points before `generation` are lost, until the operator confirms it.
     pub(super) async fn check_history(&self, generation: &str) -> Result<(), BackupError> {
-        let detail = "the backup has started anew; check that ottla.bucket is right, that its volume is mounted, and that \
-                      nothing deletes its objects; to go on without the earlier points, run `ottla backup now --full`";
+        let detail = "a new backup generation has started; check that ottla.bucket is right, that its volume is mounted, and that \
+                      nothing deletes its objects; to continue without the earlier points, run `ottla backup now --full`";
         let is_lost = self.remote.archive.has_lost_history(generation).await?;
         self.remote.problems.set(Activity::History, is_lost.then(|| detail.to_owned()));
         Ok(())

@@ -67,7 +67,7 @@ fn own_defaults(cluster: &Cluster) -> RetentionDefaults {
 
 fn publish(cluster: &Cluster, answers: &BTreeMap<i32, Answer>) {
     let (image, own) = (cluster.image(), own_defaults(cluster));
-    // A broker that states no retention time may have lost the setting together with its disk, and so outvotes nobody.
+    // A broker that states no retention time may have lost the setting together with its disk, so it counts as the longest.
     let stated = answers.iter().filter(|(id, _)| image.broker(**id).is_some()).map(|(_, answer)| answer.theirs.age_ms);
     let longest_ms = stated.chain([own.age_ms]).max_by_key(|age_ms| age_ms.unwrap_or(u64::MAX)).flatten();
     let others = image.brokers().filter(|broker| broker.broker_id != cluster.node_id());

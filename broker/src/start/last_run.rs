@@ -127,7 +127,7 @@ impl LastRun {
     }
 }
 
-/// Refuses to serve data that has ACLs without them, unless only this machine can connect and nobody logs in. This covers
+/// Refuses to serve data that has ACLs without them, unless only this machine can connect and clients do not log in. This covers
 /// the directories whose file knows nothing of that yet, such as a restored cluster's or a replaced node's.
 fn check_stored_acls(config: &BrokerConfig, image: &Image) -> Result<(), BrokerError> {
     let is_local = config.listeners.iter().all(|listener| listener.is_loopback_only());

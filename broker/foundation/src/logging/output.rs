@@ -1,5 +1,5 @@
-//! Writes log lines on a thread of its own, because standard error may be a file on a frozen disk, or a pipe that nobody
-//! reads. The threads that serve clients and probes would otherwise block one by one.
+//! Writes log lines on a thread of its own, because standard error may be a file on a frozen disk, or a pipe that is not
+//! being read. The threads that serve clients and probes would otherwise block one by one.
 //!
 //! A caller still waits for its line while the output responds, so that an exit, an abort or a kill loses no line.
 
